@@ -23,6 +23,8 @@ var substituteImages = map[string]string{
 	"ghcr.io/home-assistant/home-assistant:stable": `CMD ["/probe","serve","tcp:8123"]`,
 	"python:3-slim":                                `CMD ["/probe","serve","tcp:80"]`,
 	"plexinc/pms-docker:latest":                    `CMD ["/probe","serve","tcp:32400"]`,
+
+	"ghcr.io/matter-js/python-matter-server:stable": `CMD ["/probe","serve","tcp:5580"]`,
 }
 
 // example has the checks for one file of examples/.
@@ -102,6 +104,7 @@ func exampleTable() map[string]example {
 					return strings.Join([]string{w.Address["pihole"], w.Address["homeassistant"], w.Address["plex"]}, " ")
 				}, Want: "192.168.1.241 192.168.1.242 192.168.1.243"},
 				{Name: "Home Assistant to the LAN", Run: parity.Dial("homeassistant", "tcp", "router:7000"), Want: "client sees homeassistant"},
+				{Name: "Home Assistant to Matter", Run: answered("homeassistant", "name/matter:5580"), Want: "matter"},
 				{Name: "Plex, from the LAN", Run: parity.Dial("client", "tcp", "plex:32400"), Want: "plex sees router"},
 			},
 		},

@@ -3,6 +3,10 @@
 # discovery of devices (multicast) works. With host_access, the host reaches
 # them too.
 #
+# Matter needs IPv6, which all four containers take from the router. If its
+# firewall lets the internet in by IPv6, or you have no Matter devices, remove
+# the service matter, enable_ipv6 and the second subnet.
+#
 #   docker compose -p home-lab -f examples/home-lab.yaml up -d
 services:
   pihole:
@@ -28,6 +32,18 @@ services:
       lan:
         ipv4_address: 192.168.1.242 # http://192.168.1.242:8123
 
+  matter:
+    image: ghcr.io/matter-js/python-matter-server:stable
+    restart: unless-stopped
+    sysctls:
+      # accept the routes to Thread devices
+      net.ipv6.conf.default.accept_ra_rt_info_max_plen: 64
+    volumes:
+      - matter:/data
+    networks:
+      lan:
+        ipv4_address: 192.168.1.244 # in Home Assistant: ws://matter:5580/ws
+
   plex:
     image: plexinc/pms-docker:latest
     restart: unless-stopped
@@ -43,6 +59,7 @@ services:
 networks:
   lan:
     driver: weft:latest
+    enable_ipv6: true
     driver_opts:
       mode: macvlan
       parent: ${PARENT:-eth0}
@@ -53,9 +70,11 @@ networks:
         - subnet: 192.168.1.0/24
           gateway: 192.168.1.1 # the router
           ip_range: 192.168.1.240/29 # outside the router's DHCP range
+        - subnet: fec0:7766:1::/64 # placeholders, not your prefix: keep this
 
 volumes:
   pihole:
   homeassistant:
+  matter:
   plex:
   media:

@@ -25,7 +25,8 @@ bridge network on this host, with Docker's default-network-opts for bridges.
 
 With --lan, containers get their own addresses on the LAN, from its DHCP server or from --range.
 Interface, subnet and router are those of this host, never of a VPN. On Wi-Fi, the mode is ipvlan.
-The host reaches the containers.
+The host reaches the containers. With --ipv6, they also take IPv6 addresses from the router's
+advertisements, and follow when the prefix changes.
 
 With --overlay, the network spans the hosts of a cluster: see weft cluster. Type the same name on
 each host. The first chooses subnet and encryption, and the others follow. To join a network that
@@ -47,6 +48,7 @@ func (p program) networkCreate(find func() (string, error)) *cobra.Command {
 	fs.BoolVar(&f.LAN, "lan", false, "give containers addresses on this host's LAN")
 	fs.StringVar(&f.Range, "range", "", "with --lan: use the addresses `FIRST-LAST` instead of DHCP")
 	fs.StringVar(&f.Parent, "parent", "", "with --lan: the `interface`, or a VLAN such as eth0.10")
+	fs.BoolVar(&f.IPv6, "ipv6", false, "with --lan: add the IPv6 addresses that the router advertises")
 	fs.BoolVar(&f.Overlay, "overlay", false, "connect containers on the hosts of the cluster")
 	fs.BoolVar(&f.Encrypted, "encrypted", false, "with --overlay: encrypt traffic between hosts with WireGuard")
 	fs.StringVar(&f.Subnet, "subnet", "", "the IPv4 `subnet` (default: found automatically)")

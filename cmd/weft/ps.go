@@ -21,8 +21,8 @@ func (p program) ps() *cobra.Command {
 	c := &cobra.Command{
 		Use: "ps", Short: "List containers with their addresses and ports", Args: argCount(0, 0),
 		Long: `List the containers of docker ps with their networks, addresses and ports. That includes the ports
-that weft publishes, which Docker does not show. If the plugin does not answer, the list has only
-what Docker knows, and the exit code is 1.
+that weft publishes and the IPv6 addresses from a router's advertisements, which Docker does not
+show. If the plugin does not answer, the list has only what Docker knows, and the exit code is 1.
 
 Before Docker 29, a note on standard error names the containers that can lose their LAN addresses.`,
 	}
@@ -45,6 +45,7 @@ Before Docker 29, a note on standard error names the containers that can lose th
 		if err != nil {
 			return err
 		}
+		addSLAACAddresses(c.Context(), client, inventory.Containers, networks, endpoints)
 		list := ps.Merge(inventory.Containers, endpoints)
 		if *asJSON {
 			err = p.printDocument(list, false)

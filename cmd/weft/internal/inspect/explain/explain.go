@@ -31,7 +31,7 @@ func Explain(f Facts) Answer {
 	w := &pathCheck{Facts: &f}
 	for _, check := range []func(){
 		w.checkRunning, w.checkOverlap, w.checkHostToTenant, w.checkMACFilter, w.checkArrival, w.checkCommonNetwork,
-		w.checkLANToBridge, w.checkSLAAC, w.checkSender, w.checkHostLinks,
+		w.checkLANToBridge, w.checkSLAAC, w.checkAdvertisedAddress, w.checkSender, w.checkHostLinks,
 		w.checkEgress, w.checkGateway, w.checkGatewayFlows, w.checkIsolation, w.checkHostRoutes,
 		w.checkRemoteHost, w.checkNextHop, w.checkReceiver,
 		func() { w.checkFirewall(false) }, func() { w.checkForwarding(false) }, w.checkListener,
@@ -86,6 +86,7 @@ func Explain(f Facts) Answer {
 		a.Steps = append(a.Steps, Step{Where: f.From.Name, Found: fmt.Sprintf("its interface allows packets of %d bytes; %s", f.Full, a.Why), Stops: true})
 	}
 	f.noteMissingZone(&a)
+	f.adviseThreadRoutes(&a)
 	return a
 }
 
@@ -134,7 +135,7 @@ func (w *pathCheck) checkRunning() {
 			return
 		case !s.Addr.IsValid() && len(s.Endpoints) > 0:
 			w.block(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("%s has no address of the same IP version as %s", s.Name, w.To.Addr),
-				w.networkAdvice(s.Endpoints[0].NetworkName, "create network "+networkNames(s)+" with --ipv6, or use an IPv4 address")})
+				w.ipv6Advice(s)})
 			return
 		case !s.Addr.IsValid():
 			w.block(s.Name, cause{AddressMissing, s.Name, s.Name + " is on no network", "docker network connect NETWORK " + s.Name})

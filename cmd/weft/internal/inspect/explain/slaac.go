@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/slaac"
 )
 
 // A LAN container may derive IPv6 addresses from router advertisements (SLAAC). Neither the engine nor the plugin knows
@@ -87,13 +88,60 @@ func (w *pathCheck) checkSLAAC() {
 	if !ok {
 		return
 	}
-	do := fmt.Sprintf("use the address that %s has from Docker, %s", s.Name, endpointAddr(e, true))
-	if !e.IPv6.IsValid() {
-		do += "; for IPv6, the network needs --ipv6 and the LAN's prefix as a --subnet (docs/lan.md)"
-	}
+	assigned := endpointAddr(e, !slaac.IsPlaceholder(e.IPv6))
+	do := fmt.Sprintf("use the address that %s has from Docker, %s", s.Name, assigned)
 	if n, _ := w.network(e.Network); n.Options["host_access"] != "true" {
 		do = w.networkAdvice(e.NetworkName, "create the network with -o host_access=true") + "; then " + do
 	}
 	w.block("host", cause{NoHostAccess, e.NetworkName,
 		fmt.Sprintf("%s has given itself %s, as by SLAAC, and host access covers only the addresses that Docker assigns", s.Name, s.Addr), do})
+}
+
+// checkAdvertisedAddress catches a container that can send to the LAN only from its placeholder.
+func (w *pathCheck) checkAdvertisedAddress() {
+	if w.Outcome == nettrace.Answered || w.Outcome == nettrace.Refused || w.From.Kind != Container || w.To.Kind != Address {
+		return
+	}
+	if !slaac.IsPlaceholder(w.From.Addr) || slaac.IsPlaceholder(w.To.Addr) {
+		return
+	}
+	link, present := w.From.View.With(w.From.Addr)
+	advertised := func(p netip.Prefix) bool {
+		return p.Addr().Is6() && p.Addr().IsGlobalUnicast() && !slaac.IsPlaceholder(p.Addr())
+	}
+	if !present || !link.Up || slices.ContainsFunc(link.Addrs, advertised) {
+		return
+	}
+	w.block(w.From.Name, cause{AddressMissing, w.From.Name, w.From.Name + " has no IPv6 address from a router's advertisement",
+		"turn on IPv6 with SLAAC in the router, or use an IPv4 address"})
+}
+
+// adviseThreadRoutes adds the recipe for Thread if a LAN container does not reach a unique local address beyond its link,
+// and would ignore a border router's route to it.
+func (f *Facts) adviseThreadRoutes(a *Answer) {
+	if a.Reachable || f.Outcome == nettrace.Refused || f.To.Kind != Address || !f.To.Addr.Is6() || !f.To.Addr.IsPrivate() {
+		return
+	}
+	if r := f.From.View.Route; r.Error == "" && !r.Via.IsValid() {
+		return
+	}
+	for _, e := range f.From.Endpoints {
+		if link, _ := f.From.View.With(endpointAddr(e, false)); link.IgnoresRouteInfo && f.onHostLAN(e) {
+			a.Do += "; for a Thread device, " + f.From.Name + " needs the sysctl net.ipv6.conf.default.accept_ra_rt_info_max_plen=64 (docs/lan.md#matter-and-thread)"
+			return
+		}
+	}
+}
+
+// ipv6Advice says how a container without IPv6 gets it.
+func (w *pathCheck) ipv6Advice(s Side) string {
+	i := slices.IndexFunc(s.Endpoints, w.onHostLAN)
+	if i < 0 {
+		return w.networkAdvice(s.Endpoints[0].NetworkName, "create network "+networkNames(s)+" with --ipv6, or use an IPv4 address")
+	}
+	name := s.Endpoints[i].NetworkName
+	if w.composeVersions[name] != "" {
+		return w.networkAdvice(name, fmt.Sprintf("create network %s with --ipv6 and, beside its IPv4 subnet, --subnet %s", name, slaac.SubnetFor(name)))
+	}
+	return fmt.Sprintf("create network %s again, as in weft network create %[1]s --lan --ipv6, or use an IPv4 address", name)
 }

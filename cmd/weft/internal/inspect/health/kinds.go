@@ -113,6 +113,9 @@ const (
 	IPAMOptionsDropped Code = "ipam-options-dropped"
 )
 
+// IPv6LeaseMissing is the finding of `weft doctor` about a container that has started without its DHCPv6 lease.
+const IPv6LeaseMissing Code = "lease-missing"
+
 // AccidentalAnycast is the finding of `weft doctor` about a network of mode routed without a range, space or server.
 const AccidentalAnycast Code = "accidental-anycast"
 
@@ -273,6 +276,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "containers have addresses of dhcp_fallback",
 		Follows: "the DHCP server does not know them: no settings and no names come from it",
 		Do:      "create the containers again when the server is back",
+	},
+	IPv6LeaseMissing: {
+		Severity: Warning, Title: "a container has started without an IPv6 lease",
+		Follows: "the LAN reaches it only by IPv4, and at addresses from the router's advertisements",
+		Do:      "restart the container when the DHCPv6 server is back",
 	},
 	EngineEgress: {
 		Severity: Note, Title: "a tenant's traffic with the outside bypasses policies and rates",

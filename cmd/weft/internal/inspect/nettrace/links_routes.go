@@ -40,6 +40,8 @@ type Link struct {
 	Isolated bool
 	// Strict is set if reverse path filtering is strict (rp_filter=1).
 	Strict bool
+	// IgnoresRouteInfo is set if the link accepts no advertised routes except the default one (RFC 4191).
+	IgnoresRouteInfo bool `json:",omitempty"`
 }
 
 // Route is the result of a route lookup for the address.
@@ -131,7 +133,8 @@ func links(ctx context.Context, h *netlink.Handle) ([]Link, error) {
 		out = append(out, Link{
 			Index: a.Index, Name: a.Name, Kind: l.Type(), Up: a.Flags&net.FlagUp != 0, Carrier: a.RawFlags&unix.IFF_LOWER_UP != 0,
 			MTU: a.MTU, Master: a.MasterIndex, Peer: a.ParentIndex, Addrs: []netip.Prefix{}, Isolated: apart[a.Index],
-			Strict: max(strict, setting("ipv4/conf/"+a.Name+"/rp_filter")) == "1",
+			Strict:           max(strict, setting("ipv4/conf/"+a.Name+"/rp_filter")) == "1",
+			IgnoresRouteInfo: setting("ipv6/conf/"+a.Name+"/accept_ra_rt_info_max_plen") == "0",
 		})
 	}
 	addrs, err := rtsock.Dump(ctx, func() ([]netlink.Addr, error) { return h.AddrList(nil, unix.AF_UNSPEC) })

@@ -6,10 +6,12 @@ package ps
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/slaac"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -55,16 +57,17 @@ func Merge(containers []listing.Summary, endpoints []status.Endpoint) []Containe
 	return list
 }
 
-// addresses returns the addresses of weft's endpoint, or those that Docker knows if the network has another driver.
+// addresses returns the addresses of weft's endpoint, or those that Docker knows if the network has another driver. It
+// omits placeholders, which the LAN does not reach.
 func addresses(a listing.Attachment, e status.Endpoint) []netip.Addr {
 	list := []netip.Addr{}
 	if len(e.Addrs) == 0 {
-		return append(list, a.Addrs...)
+		list = append(list, a.Addrs...)
 	}
 	for _, prefix := range e.Addrs {
 		list = append(list, prefix.Addr())
 	}
-	return list
+	return slices.DeleteFunc(list, slaac.IsPlaceholder)
 }
 
 // nameOf returns the name of the container with an ID or name, or the short ID if it is not listed.

@@ -321,3 +321,25 @@ func TestDefaultNetworkIsNamedByScope(t *testing.T) {
 	c.ForSwarm = true
 	expect(t, c, Flags{}, "an overlay network for the swarm")
 }
+
+func TestIPv6AddsSubnetOfPlaceholders(t *testing.T) {
+	c := testCommand()
+	flags := Flags{LAN: true, IPv6: true, Plugin: DefaultPlugin}
+	expect(t, c, flags, " --ipv6 ", "--subnet 192.168.1.0/24", "--subnet fec0:7766:", "router's advertisements")
+	expect(t, c, Flags{IPv6: true}, "--ipv6: only for LAN networks")
+	c.ProbeDHCP = nil
+	expect(t, c, flags, "parent=br0 --ipam-opt dhcp=br0 --subnet fec0:7766:")
+
+	r, err := flags.Parse("blue")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for dropsOptions, want := range map[bool]string{true: "blue --lan --ipv6", false: "config:\n        - subnet: fec0:7766:"} {
+		if block, err := c.composeBlock(r, dropsOptions); err != nil || !strings.Contains(block, want) {
+			t.Errorf("%q is missing in\n%s%v", want, block, err)
+		}
+	}
+	c.Networks = []engine.Network{{Name: "blue", Driver: c.Driver}}
+	c.Networks[0].Options = map[string]string{"mode": "macvlan"}
+	expect(t, c, flags, "exists already, without IPv6")
+}

@@ -72,17 +72,26 @@ func externalBlock(r Request, reasons ...string) string {
 func fullBlock(n network, driver string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "networks:\n  %s:\n    driver: %s\n", yamlText(n.name), yamlText(driver))
+	if n.ipv6 {
+		b.WriteString("    enable_ipv6: true\n")
+	}
 	writeOptions(&b, "    ", "driver_opts:", n.options)
 	fmt.Fprintf(&b, "    ipam:\n      driver: %s\n", yamlText(driver))
 	writeOptions(&b, "      ", "options: # Compose 2.0 to 5.5.0 drops these, and `up` fails", n.ipam)
+	if len(n.subnets) > 0 || n.placeholders.IsValid() {
+		b.WriteString("      config:\n")
+	}
 	if len(n.subnets) > 0 {
-		fmt.Fprintf(&b, "      config:\n        - subnet: %s\n", n.subnets[0])
+		fmt.Fprintf(&b, "        - subnet: %s\n", n.subnets[0])
 	}
 	if n.gateway.IsValid() {
 		fmt.Fprintf(&b, "          gateway: %s\n", n.gateway)
 	}
 	if addresses, ok := n.addresses.Prefix(); ok {
 		fmt.Fprintf(&b, "          ip_range: %s\n", addresses)
+	}
+	if n.placeholders.IsValid() {
+		fmt.Fprintf(&b, "        - subnet: %s # placeholders; the router advertises the real prefix\n", n.placeholders)
 	}
 	return b.String()
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/lanlink"
+	"github.com/weftnet/weft/internal/slaac"
 )
 
 // lan is the host's connection to a LAN.
@@ -101,6 +102,9 @@ func (c Command) planLAN(r Request) (network, lan, error) {
 	setDefault(n.options, "mode", "macvlan")
 	if l.subnet.IsValid() {
 		setDefault(n.options, "host_access", "true")
+	}
+	if n.ipv6 {
+		n.placeholders = slaac.RandomSubnet()
 	}
 	if r.leases() {
 		n.ipam["dhcp"] = l.Name
@@ -288,6 +292,9 @@ func (l lan) summary(n network) []string {
 	}
 	if !leased && !n.gateway.IsValid() {
 		lines = append(lines, "This host knows no router there, so containers reach only the LAN. --gateway names one.")
+	}
+	if n.ipv6 {
+		lines = append(lines, "They take IPv6 addresses from the router's advertisements. Only its firewall keeps the internet from these.")
 	}
 	if !l.subnet.IsValid() {
 		lines = append(lines, "This host has no address there, so it reaches the containers only through a router.")

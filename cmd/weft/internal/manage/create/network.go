@@ -20,6 +20,8 @@ type network struct {
 	subnets       []netip.Prefix
 	gateway       netip.Addr
 	addresses     netipx.IPRange // addresses is the range for containers, or zero.
+	ipv6          bool
+	placeholders  netip.Prefix // placeholders is the IPv6 subnet of a planned LAN network, or zero.
 }
 
 func (n network) clone() network {
@@ -36,10 +38,13 @@ func (n network) hasAddressSource() bool {
 // dockerArgs returns the arguments for Docker's client.
 func (n network) dockerArgs(driver string) []string {
 	args := []string{"network", "create", "-d", driver, "--ipam-driver", driver}
-	if slices.ContainsFunc(n.subnets, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
+	if n.ipv6 || slices.ContainsFunc(n.subnets, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
 		args = append(args, "--ipv6")
 	}
 	args = append(args, n.sharedFlags()...)
+	if n.placeholders.IsValid() {
+		args = append(args, "--subnet", n.placeholders.String())
+	}
 	if n.addresses.IsValid() {
 		args = append(args, "--ipam-opt", "range="+n.addresses.String())
 	}
@@ -73,7 +78,7 @@ func (n network) checkGateway() error {
 
 // networkOf returns the arguments with which a network of the engine was created.
 func networkOf(e engine.Network) network {
-	n := network{name: e.Name, options: e.Options, ipam: e.IPAM.Options}
+	n := network{name: e.Name, options: e.Options, ipam: e.IPAM.Options, ipv6: e.EnableIPv6}
 	n.addresses, _ = parseRange(n.ipam["range"]) // A list by host equals no --range.
 	for _, config := range e.IPAM.Config {
 		subnet, err := parseSubnet(config.Subnet)
@@ -114,6 +119,8 @@ func (r Request) difference(n network) string {
 		return "without the gateway " + given.gateway.String()
 	case given.addresses.IsValid() && given.addresses != n.addresses:
 		return "without the range " + given.addresses.String()
+	case given.ipv6 && !n.ipv6:
+		return "without IPv6"
 	case r.leases() && n.ipam["dhcp"] == "":
 		return "without DHCP"
 	}

@@ -28,7 +28,7 @@ func argumentErrorf(format string, args ...any) error {
 
 // Flags holds the command's flags as they were typed.
 type Flags struct {
-	LAN, Overlay, Encrypted                bool
+	LAN, Overlay, Encrypted, IPv6          bool
 	Plugin, Parent, Range, Subnet, Gateway string
 	Options, IPAMOptions                   []string
 }
@@ -56,7 +56,7 @@ func (f Flags) Parse(name string) (r Request, err error) {
 	if err := f.checkCombination(); err != nil {
 		return r, err
 	}
-	n := network{name: name}
+	n := network{name: name, ipv6: f.IPv6}
 	if n.options, err = parseOptions("-o", f.Options); err != nil {
 		return r, err
 	}
@@ -86,6 +86,8 @@ func (f Flags) checkCombination() error {
 		return errors.New("--range: only for LAN networks; use --lan, or leave it out")
 	case f.Parent != "" && !f.LAN:
 		return errors.New("--parent: only for LAN networks; use --lan, or leave it out")
+	case f.IPv6 && !f.LAN:
+		return errors.New("--ipv6: only for LAN networks; use --lan, or add --ipv6 to the Docker command that --dry-run prints")
 	case f.Encrypted && !f.Overlay:
 		return errors.New("--encrypted: only for networks across hosts; use --overlay, or leave it out")
 	case f.Gateway != "" && f.Subnet == "" && !f.LAN && !f.Overlay:
@@ -194,6 +196,9 @@ func (r Request) line() string {
 	args := []string{"network", "create", r.given.name}
 	if r.lan {
 		args = append(args, "--lan")
+	}
+	if r.given.ipv6 {
+		args = append(args, "--ipv6")
 	}
 	if r.overlay {
 		args = append(args, "--overlay")

@@ -121,7 +121,7 @@ func (p *Plan) addressesToUnpin(c container, networks []status.Network) (list []
 // planPins plans to pin those of a container's addresses that Docker accepts. There must be one, and the first
 // on each LAN must be among them.
 func (p *Plan) planPins(ctx context.Context, c container, networks []status.Network) error {
-	present := addressesOf(c, networks, func(e endpoint) []netip.Addr { return []netip.Addr{e.IPAddress, e.GlobalIPv6Address} })
+	present := addressesOf(c, networks, endpoint.pinnable)
 	if len(present) == 0 && len(p.options.Containers) > 0 {
 		return fmt.Errorf("container %s: has no address while it is stopped; first type: docker start %[1]s", c.name())
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/slaac"
 )
 
 // container is the output of docker container inspect.
@@ -54,6 +55,14 @@ func (c container) sharesNetworkOf(other container) bool {
 // fixed returns the addresses that Docker requests for the endpoint. They may be zero.
 func (e endpoint) fixed() []netip.Addr {
 	return []netip.Addr{e.IPAMConfig.IPv4Address, e.IPAMConfig.IPv6Address}
+}
+
+// pinnable returns the endpoint's present addresses, except a placeholder. They may be zero.
+func (e endpoint) pinnable() []netip.Addr {
+	if slaac.IsPlaceholder(e.GlobalIPv6Address) {
+		return []netip.Addr{e.IPAddress, {}}
+	}
+	return []netip.Addr{e.IPAddress, e.GlobalIPv6Address}
 }
 
 // connectFlags returns the flags of docker network connect that give an endpoint its settings.
