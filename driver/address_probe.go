@@ -47,7 +47,7 @@ func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) 
 		if !ok || s.Pool != pool || x.deleting {
 			continue
 		}
-		gateway = gateway || a == s.Gateway.Addr() && x.traits.LAN != ""
+		gateway = gateway || a == s.Gateway.Addr() && x.traits.LAN != "" || x.hasLaterGatewayLocked(a)
 		if x.traits.LAN != "" {
 			onLAN = append(onLAN, x)
 		}
@@ -64,7 +64,7 @@ func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) 
 		}
 	}
 	if gateway {
-		return fmt.Errorf("address %s is the gateway's; choose another", a)
+		return gatewayAddressError(a)
 	}
 	if n == nil {
 		return nil
@@ -118,7 +118,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 		if name := d.ownAddress(ctx, a); name != "" {
 			return fmt.Errorf("address %s is this host's own, on %s; choose another", a, name)
 		}
-		err = fmt.Errorf("address %s: used on the LAN by %s (%s); choose another, or recreate the network with -o probe=false", a, holder, link)
+		err = fmt.Errorf("address %s: used on the LAN by %s (%s); choose another, or give that device another", a, holder, link)
 		return probehint.InUseError{MAC: holder, Err: err}
 	}
 	if ctx.Err() != nil {
@@ -143,7 +143,7 @@ func (d *Driver) sendProbe(ctx context.Context, n *network, p datapath.Probe) (h
 	p.Known = !swarm.IsNetwork(n.id) && d.known.Known(key, probehint.FromContext(ctx), d.pacedLAN.CarrierChanges(p.Link), d.now())
 	p.LateReply = func(from datapath.MAC) {
 		if d.known.LateReply(key, from, d.now()) {
-			d.log.WithField("network", n.id).Warnf("address %s: assigned to a container, but %s answers for it too; see weft doctor", key.Addr, from)
+			d.warnOfConflict(n, key.Addr, from)
 		}
 	}
 	holder, taken, err = d.pacedLAN.ProbeOnLAN(ctx, p)
@@ -154,6 +154,10 @@ func (d *Driver) sendProbe(ctx context.Context, n *network, p datapath.Probe) (h
 		d.known.Passed(key, d.now())
 	}
 	return holder, taken, err
+}
+
+func (d *Driver) warnOfConflict(n *network, a netip.Addr, device datapath.MAC) {
+	d.log.WithField("network", n.id).Warnf("address %s: assigned to a container, but %s answers for it too; see weft doctor", a, device)
 }
 
 // probeTimeoutError returns the error for a call that has ended before its probe.

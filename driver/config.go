@@ -16,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -163,6 +164,8 @@ type IPAM struct {
 	SetContainerName func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, name string) error
 	// DHCPSettings returns the settings that a DHCP server sent with an address of a subnet.
 	DHCPSettings func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool)
+	// LeaseState describes the lease of an address. It may be nil.
+	LeaseState func(lan string, subnet netip.Prefix, a netip.Addr) probehint.LeaseState
 	// Served reports whether an address server grants the addresses of a subnet. It does not block. If Served is nil,
 	// no subnet has an address server.
 	Served func(subnet netip.Prefix) bool
@@ -231,8 +234,8 @@ func New(c Config) (*Driver, error) {
 		networks: map[string]*network{}, siblings: map[string][]*endpoint{}, lingers: map[datapath.MAC]time.Time{},
 		announcements: make(chan announcement, maxAnnouncements), deletions: make(chan deletion, maxDeletions),
 		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1),
-		lentPortsDue: make(chan struct{}, 1),
-		hookDue:      c.HookDue, hostFirewall: c.HostFirewall, routed: c.RoutedGroups,
+		lentPortsDue: make(chan struct{}, 1), reprobeDue: make(chan struct{}, 1),
+		hookDue: c.HookDue, hostFirewall: c.HostFirewall, routed: c.RoutedGroups,
 		bootID: c.BootID, engineRunning: c.EngineRunning,
 	}
 	if d.pacedLAN == nil {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/driver/lease"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/probehint"
 )
 
 // applyDHCPSettings gives a new endpoint the MTU and the routes that the DHCP server sent with its addresses. Settings
@@ -46,6 +47,15 @@ func (d *Driver) applyDHCPSettings(ctx context.Context, n record.Network, e *rec
 		e.LeftOut = append(e.LeftOut, left...)
 	}
 	return nil
+}
+
+// leaseState describes the lease of an address, if it has one. d.mu is not held.
+func (d *Driver) leaseState(n record.Network, a netip.Addr) probehint.LeaseState {
+	s, ok := n.Subnet(a)
+	if !ok || d.ipam.LeaseState == nil {
+		return probehint.LeaseState{}
+	}
+	return d.ipam.LeaseState(d.scope(n), s.Pool, a)
 }
 
 // otherSubnets returns the subnets of the host and of networks that containers may be connected to,

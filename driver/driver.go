@@ -16,6 +16,8 @@ import (
 	"github.com/weftnet/weft/driver/internal/keptports"
 	"github.com/weftnet/weft/driver/internal/knownaddrs"
 	"github.com/weftnet/weft/driver/internal/parentchange"
+	"github.com/weftnet/weft/driver/internal/reprobe"
+	"github.com/weftnet/weft/driver/internal/routerchange"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
@@ -60,6 +62,7 @@ type Driver struct {
 	// ports_docker_network.go.
 	lentPortsDue chan struct{}
 
+	reprobeDue         chan struct{} // reprobeDue wakes Reprobe.
 	ownershipDue       chan struct{} // ownershipDue wakes FollowOwnership.
 	removeSubInterface func(ctx context.Context, parent string, a netip.Addr) error
 
@@ -117,6 +120,8 @@ type network struct {
 	isNew atomic.Bool
 	// antispoof is set if a separate record overrides the option antispoof. Writers hold both mu and Driver.mu.
 	antispoof antispoof
+	// router says whether the network follows the LAN's router, and to where. Writers hold both mu and Driver.mu.
+	router routerchange.Record
 	// ownIPAM is set if the subnets come from weft's IPAM. Driver.mu guards it.
 	ownIPAM bool
 	// poolUser is set if the engine has said so, whereas ownIPAM is inferred from the subnet.
@@ -204,6 +209,10 @@ type endpoint struct {
 	siblingLANs []netip.Prefix
 	// siblingAddrs has the addresses that the container has on other networks.
 	siblingAddrs []netip.Addr
+	// gateway is set if the container got another IPv4 gateway than that of the network's record.
+	gateway netip.Addr
+	// reprobe is set while a device may have one of the addresses unnoticed; see address_reprobe.go.
+	reprobe atomic.Pointer[reprobe.Schedule]
 }
 
 // cleanupTime limits the cleanup after a call that failed or timed out.

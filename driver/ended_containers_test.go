@@ -60,8 +60,8 @@ func TestRecordOfVanishedSubInterfaceIsDeleted(t *testing.T) {
 			r.endUnseen()
 			r.clock.pass(2 * joinTime)
 			r.reconcile()
-			if got := r.records(); len(got) != 2 {
-				t.Errorf("records %q, want only the network's and its on-link mark", got)
+			if got := r.records(); len(got) != 3 {
+				t.Errorf("records %q, want only the network's, its on-link mark and its router's", got)
 			}
 			r.must("DeleteNetwork", `{"NetworkID":"`+net1+`"}`)
 		})

@@ -43,6 +43,9 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 		if err := d.prepareAddresses(ctx, r); err != nil {
 			return none, err
 		}
+		if err := d.followRouter(ctx, r); err != nil {
+			return none, err
+		}
 		if err := d.bindAddresses(ctx, &r, r.rec.MAC != datapath.MAC{}); err != nil {
 			return none, err
 		}

@@ -96,6 +96,9 @@ func (d *Driver) removeEndpoints(ctx context.Context, n *network, list ...*endpo
 
 // deleteEndpointRecord deletes the record of an endpoint that has no kernel objects left.
 func (d *Driver) deleteEndpointRecord(ctx context.Context, n *network, e *endpoint) error {
+	if err := d.forgetGateway(ctx, e); err != nil {
+		return err
+	}
 	if err := d.clearClosedPorts(ctx, e); err != nil {
 		return err
 	}

@@ -39,6 +39,7 @@ func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin
 		}
 		at := d.backends[n.rec.Mode].Attach(n.rec, e.rec).Named(e.rec.IfName)
 		at.Routes = append(at.Routes, d.dhcpRoutes(e)...)
+		replaceGateway(&at, n.rec, e.gateway)
 		resp = request.JoinAnswer(at)
 		return nil
 	})
@@ -62,6 +63,9 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sand
 			return err
 		}
 	}
+	if err := d.recordGateway(ctx, n, e); err != nil {
+		return err
+	}
 	if err := d.enterSandbox(ctx, n, e, sandbox); err != nil {
 		return err
 	}
@@ -73,6 +77,7 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sand
 	d.warnNameless(n, e)
 	d.inheritAdded(ctx, n, e, e.requester)
 	d.announceJoined(ctx, n, e)
+	d.scheduleReprobe(n, e)
 	e.requester = ""
 	d.recheckOwnership(n, e)
 	return nil

@@ -86,6 +86,9 @@ func (d *Driver) setUpNetwork(ctx context.Context, n *network) error {
 	if err := d.identifyParent(ctx, n, d.hostLinks(ctx)); err != nil {
 		return err
 	}
+	if err := d.createRouterRecord(ctx, n); err != nil {
+		return err
+	}
 	if err := d.markOnLink(ctx, n); err != nil {
 		return err
 	}
@@ -227,6 +230,9 @@ func (d *Driver) removeNetwork(ctx context.Context, n *network) error {
 		return err
 	}
 	if err := d.deleteSwarmRecord(ctx, n.id); err != nil {
+		return err
+	}
+	if err := d.deleteRouterRecord(ctx, n); err != nil {
 		return err
 	}
 	if err := d.unmarkOnLink(ctx, n); err != nil {

@@ -292,7 +292,7 @@ func TestProbeRefusesAddressOfLANDevice(t *testing.T) {
 			t.Error(err)
 		}
 		err := r.d.CheckFree(t.Context(), pool, taken)
-		if err == nil || !strings.Contains(err.Error(), "02:11:22:33:44:55") || !strings.Contains(err.Error(), "probe=false") {
+		if err == nil || !strings.Contains(err.Error(), "02:11:22:33:44:55") || strings.Contains(err.Error(), "probe=false") {
 			t.Errorf("taken: %v", err)
 		}
 		r.host.addressed = map[string][]netip.Prefix{"eth9": {netip.PrefixFrom(taken, 24)}}

@@ -350,11 +350,17 @@ func (r *rig) synced() {
 		if n.poolUser.Load() {
 			want[poolUserPrefix+n.id] = "true"
 		}
+		if n.router.Version != 0 {
+			want[routerPrefix+n.id] = text(n.router)
+		}
 		if n.markedOnLink.Load() {
 			want[onLinkPrefix+n.id] = onLinkValue
 		}
 		for _, e := range n.endpoints {
 			want[record.EndpointKey(n.rec.ID, e.rec.ID)] = text(e.rec)
+			if e.gateway.IsValid() {
+				want[gatewayKey(e)] = text(e.gateway)
+			}
 			if len(e.closedPorts) > 0 {
 				want[closedPortsKey(e)] = text(portmove.Closed{Version: store.RecordVersion, Ports: e.closedPorts})
 			}

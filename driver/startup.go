@@ -46,7 +46,7 @@ func Readable(ctx context.Context, nets, eps records) error {
 	if err != nil {
 		return err
 	}
-	if err := join(keptports.Readable(ctx, nets), readableParents(ctx, nets), readableSwarmRecords(ctx, nets)); err != nil {
+	if err := join(keptports.Readable(ctx, nets), readableParents(ctx, nets), readableSwarmRecords(ctx, nets), readableRouters(ctx, nets)); err != nil {
 		return err
 	}
 	list, err = eps.List(ctx, record.EndpointPrefix)
@@ -93,6 +93,9 @@ func (d *Driver) load(ctx context.Context) error {
 	if err := d.loadParentIdentities(ctx, networks); err != nil {
 		return err
 	}
+	if err := d.loadRouters(ctx, networks); err != nil {
+		return err
+	}
 	if err := d.loadOnLink(ctx, networks); err != nil {
 		return err
 	}
@@ -125,6 +128,9 @@ func (d *Driver) load(ctx context.Context) error {
 	for _, rec := range endpoints {
 		d.addLoadedEndpoint(networks[rec.Network], rec)
 		networks[rec.Network].inUse.Store(true)
+	}
+	if err := d.loadGateways(ctx, networks); err != nil {
+		return err
 	}
 	if err := d.loadClosedPorts(ctx, networks); err != nil {
 		return err

@@ -105,7 +105,9 @@ func (d *Driver) statusFromMemory() status.Status {
 			}
 			s.Endpoints = append(s.Endpoints, es)
 		}
-		ns.CheckWayOut(s.Endpoints[len(s.Endpoints)-ns.Endpoints:])
+		own := s.Endpoints[len(s.Endpoints)-ns.Endpoints:]
+		ns.CheckWayOut(own)
+		d.describeRoutersLocked(n, &ns, own)
 		s.Networks = append(s.Networks, ns)
 	}
 	slices.SortFunc(s.Networks, func(a, b status.Network) int { return strings.Compare(a.ID, b.ID) })

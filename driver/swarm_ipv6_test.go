@@ -19,7 +19,7 @@ func TestSwarmEndpointGetsIPv6DerivedFromIPv4(t *testing.T) {
 	r, _ := newSwarmRig(t)
 	r.must("CreateNetwork", createNetwork(swm1, "10.1.0.0/24", dualSwarm))
 	r.must("CreateNetwork", createNetwork(swm1, "10.1.0.0/24", dualSwarm)) // CreateNetwork is repeated after a crash of the engine.
-	if got := fmt.Sprint(r.d.statusFromMemory().Networks[0].Subnets); got != "[{10.1.0.0/24 10.1.0.1} {fd45::/64 fd45::10:1:0:1}]" {
+	if got := fmt.Sprint(r.d.statusFromMemory().Networks[0].Subnets); got != "[{10.1.0.0/24 10.1.0.1 <nil>} {fd45::/64 fd45::10:1:0:1 <nil>}]" {
 		t.Errorf("subnets and gateways %s", got)
 	}
 	const want = `{"Interface":{"Address":"","AddressIPv6":"fd45::10:1:0:2/64","MacAddress":"02:42:0a:01:00:02"}}`

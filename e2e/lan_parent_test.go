@@ -302,7 +302,7 @@ func probeLAN(t *testing.T, e *harness.Engine, taken, next, link string, args []
 		"--ip":  taken,
 		"--ip6": "2001:db8:1::a00",
 	} {
-		refusedAddress(t, e, flag, addr, "used on the LAN by "+harness.CardMAC(taken)+" ("+link+"); choose another, or recreate the network with -o probe=false")
+		refusedAddress(t, e, flag, addr, "used on the LAN by "+harness.CardMAC(taken)+" ("+link+"); choose another, or give that device another")
 	}
 	// The host's own address must be refused too.
 	refusedAddress(t, e, "--ip", harness.Host4, "is this host's own, on "+link+"; choose another")

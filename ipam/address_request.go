@@ -115,6 +115,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 	ctx, cancel := i.withClusterTimeout(ctx, r.id.Pool)
 	defer cancel()
 	kept := p.isBound(r.want)
+	change := p.expectAddress(r)
 	var err error
 	for range maxConflicts {
 		var a netip.Prefix
@@ -123,6 +124,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 			return a, p, err
 		}
 		if err = i.checkConflict(ctx, p, r, a.Addr()); err == nil {
+			i.reportChange(p, change, a.Addr())
 			return a, p, i.holdStatic(ctx, p, r)
 		}
 		if shared := i.checkSharedIdentity(p, r, a.Addr(), err); shared != nil {
@@ -132,6 +134,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 		// unless this request created the binding.
 		if ctx.Err() == nil { // after a canceled probe, it is unknown whether the address is in use
 			i.noteConflict(r, a.Addr(), err)
+			change.noteConflict(a.Addr(), err)
 		}
 		if rerr := i.undoAssign(ctx, r.id, a.Addr()); rerr != nil {
 			return netip.Prefix{}, nil, fmt.Errorf("%w (releasing it failed too: %w)", err, rerr)

@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/ipam/internal/throwaway"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/report"
 	"github.com/weftnet/weft/ipam/space"
 	"github.com/weftnet/weft/ipam/stock"
 )
@@ -35,6 +36,8 @@ type pool struct {
 	// lastAddress is the address that was assigned last, and lastID the pool ID in its request.
 	lastAddress netip.Addr
 	lastID      space.ID
+	// changes has the containers that did not get the address of their name, by their new address.
+	changes map[netip.Addr]report.AddressChange
 	// busy holds the addresses that are being written. All of them are taken.
 	busy map[netip.Addr]*busy
 	// repeated has the auxiliary addresses that the engine has requested since it requested a shared pool again; it is
@@ -60,6 +63,7 @@ func (i *IPAM) newPool(t networks.Terms) *pool {
 	p := &pool{
 		Book: book.New(order(t.Pool), i.started), Terms: t, busy: map[netip.Addr]*busy{}, parents: i.parentsOf(t.Pool), pins: i.pins,
 	}
+	p.changes = map[netip.Addr]report.AddressChange{}
 	p.Throwaway = throwaway.Name
 	p.grant.at = i.started
 	p.Rule(p.Rules())

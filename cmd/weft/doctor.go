@@ -117,6 +117,9 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 	log := logrus.New()
 	log.SetOutput(io.Discard) // Errors are reported as findings instead of being logged.
 	f.Read(ctx, log, p.root)
+	for i := range f.Plugins {
+		f.NoteUnread(findNewRouters(ctx, &f.Plugins[i]))
+	}
 	return f, nil
 }
 

@@ -138,8 +138,8 @@ func recordMigration(ctx context.Context, client docker.Client, plan *migrate.Pl
 
 // allEndpoints returns the endpoints of all plugins of the host.
 func (p program) allEndpoints(ctx context.Context) ([]status.Endpoint, error) {
-	_, endpoints, err := p.fetchNetworks(ctx, func() ([]string, error) { return p.findSockets(ctx, "") })
-	return endpoints, err
+	plugins, err := p.fetchNetworks(ctx, func() ([]string, error) { return p.findSockets(ctx, "") })
+	return plugins.Endpoints, err
 }
 
 // confirmOpening returns nil if the user agrees at a terminal. --yes does not stand for that answer.

@@ -30,7 +30,7 @@ Before Docker 29, a note on standard error names the containers that can lose th
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	find := p.socketsFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		networks, endpoints, incomplete := p.fetchNetworks(c.Context(), find)
+		plugins, incomplete := p.fetchNetworks(c.Context(), find)
 		if errors.As(incomplete, new(usageError)) {
 			return incomplete
 		}
@@ -45,13 +45,14 @@ Before Docker 29, a note on standard error names the containers that can lose th
 		if err != nil {
 			return err
 		}
-		addSLAACAddresses(c.Context(), client, inventory.Containers, networks, endpoints)
-		list := ps.Merge(inventory.Containers, endpoints)
+		addSLAACAddresses(c.Context(), client, inventory.Containers, plugins.Networks, plugins.Endpoints)
+		list := ps.Merge(inventory.Containers, plugins.Endpoints)
+		ps.AddErrors(list, inventory.Containers, plugins.Findings())
 		if *asJSON {
 			err = p.printDocument(list, false)
 		} else {
 			err = ps.Print(p.out, list)
-			p.notePins(c.Context(), client, networks)
+			p.notePins(c.Context(), client, plugins.Networks)
 		}
 		switch {
 		case err != nil || incomplete == nil:
@@ -82,11 +83,11 @@ func (p program) notePins(ctx context.Context, client docker.Client, networks []
 		p.sudo(), strings.Join(names, " "))
 }
 
-// fetchNetworks returns the networks and endpoints of all plugins that serve, and the errors of the others.
-func (p program) fetchNetworks(ctx context.Context, find func() ([]string, error)) (networks []status.Network, endpoints []status.Endpoint, err error) {
+// fetchNetworks returns the networks, endpoints and pools of all plugins that serve, and the errors of the others.
+func (p program) fetchNetworks(ctx context.Context, find func() ([]string, error)) (all hoststatus.Host, err error) {
 	sockets, err := find()
 	if err != nil {
-		return nil, nil, err
+		return all, err
 	}
 	var failures []error
 	for _, s := range sockets {
@@ -95,8 +96,9 @@ func (p program) fetchNetworks(ctx context.Context, find func() ([]string, error
 			err = errors.New("the plugin does not serve; `weft status` says why")
 		}
 		failures = append(failures, err)
-		networks = append(networks, h.Networks...)
-		endpoints = append(endpoints, h.Endpoints...)
+		all.Networks = append(all.Networks, h.Networks...)
+		all.Endpoints = append(all.Endpoints, h.Endpoints...)
+		all.Pools = append(all.Pools, h.Pools...)
 	}
-	return networks, endpoints, errors.Join(failures...)
+	return all, errors.Join(failures...)
 }

@@ -102,6 +102,9 @@ func (l LAN) Settle(n *record.Network, before []record.Subnet, modern bool) erro
 		switch {
 		case guessed:
 			l.replaceGuess(s, own, what)
+			if n.Options.FollowRouter == nil && l.router(s.Pool).Is4() {
+				n.Options.FollowRouter = new(true)
+			}
 		case !typed && own.IsValid() && own != s.Gateway.Addr() && looksGuessed(*s):
 			return fmt.Errorf("gateway %s: %s %s is %s; add --gateway %s, and for another one also --ipam-driver weft:latest",
 				s.Gateway.Addr(), what, l.Name, own, own)

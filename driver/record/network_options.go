@@ -54,6 +54,8 @@ type Options struct {
 	HostAddrs  []netip.Addr `json:",omitempty"`
 	// NoProbe assigns addresses without probing the LAN.
 	NoProbe bool `json:",omitempty"`
+	// FollowRouter says whether a new network follows the LAN's router; nil if that is open. It is stored under its own key.
+	FollowRouter *bool `json:"-"`
 	// NoAntispoof lets containers send from any address.
 	NoAntispoof bool `json:",omitempty"`
 	// FastPath makes frames between the containers of a bridge network bypass the bridge.
@@ -179,6 +181,8 @@ const (
 	OptionEncrypted = "encrypted"
 	// OptionHostFirewall has its default from a setting of the plugin.
 	OptionHostFirewall = "host_firewall"
+	// OptionFollowRouter marks a gateway that `weft network create` has filled in.
+	OptionFollowRouter = "follow_router"
 	// OptionIPv6Subnet is for swarm networks only.
 	OptionIPv6Subnet = "ipv6_subnet"
 	// OptionBridgeName is the built-in driver's option for the name of a new or existing
@@ -272,6 +276,11 @@ var options = map[string]option{
 	"probe": {nil, func(s *settings, v string) error {
 		on, err := parseBool(v)
 		s.NoProbe = !on
+		return err
+	}},
+	OptionFollowRouter: {parentOnly, func(s *settings, v string) error {
+		on, err := parseBool(v)
+		s.FollowRouter = &on
 		return err
 	}},
 	// All modes parse the policy options, so that a mode without policies can return a specific error.

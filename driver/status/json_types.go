@@ -101,6 +101,8 @@ type Network struct {
 type Subnet struct {
 	Pool    netip.Prefix `json:"pool"`
 	Gateway string       `json:"gateway,omitempty"`
+	// FollowsRouter says whether starts take a new router. It is nil unless Gateway is an IPv4 router on a LAN.
+	FollowsRouter *bool `json:"followsRouter,omitempty"`
 }
 
 // Endpoint is the status of one endpoint.
@@ -117,6 +119,8 @@ type Endpoint struct {
 	Gateway bool      `json:"gateway"` // Gateway is set if the endpoint has the container's default route
 	Ports   []Port    `json:"ports"`
 	Created time.Time `json:"created"`
+	// Router is the IPv4 gateway on a LAN that the container got at its start.
+	Router netip.Addr `json:"router,omitzero"`
 	// Conflicts has the devices on the LAN that answered for an address after the container had got it.
 	Conflicts []Conflict `json:"conflicts,omitempty"`
 	// ClosedPorts has the published ports that a disconnect from another network has closed, as written after -p.

@@ -44,7 +44,10 @@ const (
 	PathDrain = "/v1/drain"
 	// PathAntispoof turns a network's source address check on or off.
 	PathAntispoof = "/v1/network/antispoof"
-	PathLogs      = "/v1/logs"
+	// PathFollowRouter decides whether a network takes a new router of its LAN, and PathCheckRouter looks for one.
+	PathFollowRouter = "/v1/network/follow-router"
+	PathCheckRouter  = "/v1/network/check-router"
+	PathLogs         = "/v1/logs"
 	// PathSettings returns the plugin's settings, without secrets.
 	PathSettings = "/v1/settings"
 	// PathPublish and PathUnpublish add and remove ports of a container.

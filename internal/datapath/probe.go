@@ -17,6 +17,12 @@ type Probe struct {
 	Due time.Time
 	// Known selects one frame and a short wait, for an address that returns to its container.
 	Known bool
+	// OwnersOnly is for an address that is in use, as by a router or a running container: other devices' probes for it do
+	// not count. Nor do the frames of the MAC addresses in Ignore.
+	OwnersOnly bool
+	Ignore     []MAC
+	// Background makes the probe wait for all containers that are starting.
+	Background bool
 	// LateReply, if set, is called for each reply that comes after the address was found free. The container's own frames
 	// can be among them.
 	LateReply func(from MAC)

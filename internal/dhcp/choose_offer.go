@@ -122,7 +122,21 @@ func (x *exchange) refusal(what string, by Lease, reason string) error {
 	if reason != "" {
 		reason = ": " + reason
 	}
-	return fmt.Errorf("%s on %s is %w %s%s", what, x.link, ErrRefused, by.server(), reason)
+	return &refusalError{fmt.Errorf("%s on %s is %w %s%s", what, x.link, ErrRefused, by.server(), reason), by.server()}
+}
+
+// refusalError is an [ErrRefused] with the server that has refused.
+type refusalError struct {
+	error
+	server string
+}
+
+func (e *refusalError) Unwrap() error { return e.error }
+
+// RefusedByGrantor reports whether an error is a refusal by the server that has granted a lease.
+func RefusedByGrantor(err error, l Lease) bool {
+	refusal, ok := errors.AsType[*refusalError](err)
+	return ok && refusal.server == l.server()
 }
 
 // timeoutError returns the error for a timeout. If the caller has canceled the call, the error wraps context.Canceled

@@ -9,6 +9,7 @@ import (
 type Server struct {
 	Address netip.Addr // zero with DHCPv6
 	Offered netip.Prefix
+	Router  netip.Addr
 }
 
 // OtherSubnetError is an [ErrSilent] after which only servers of another subnet are known to run, as when the LAN has a
@@ -44,7 +45,7 @@ func (s Server) serves(subnet netip.Prefix) bool {
 
 // noteServer adds the sender of an offer to the servers that the exchange has heard.
 func (x *exchange) noteServer(offer Lease) {
-	s := Server{Address: offer.Server, Offered: offer.Address}
+	s := Server{Address: offer.Server, Offered: offer.Address, Router: offer.Router}
 	i := slices.IndexFunc(x.heard, func(o Server) bool { return o.Address == s.Address })
 	switch {
 	case i < 0 && len(x.heard) < maxServers:

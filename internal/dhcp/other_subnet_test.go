@@ -7,7 +7,7 @@ import (
 
 func TestOtherSubnetNeedsAllServersToAgree(t *testing.T) {
 	server := func(address, offered string) Server {
-		return Server{netip.MustParseAddr(address), netip.MustParsePrefix(offered)}
+		return Server{Address: netip.MustParseAddr(address), Offered: netip.MustParsePrefix(offered)}
 	}
 	own, other := server("10.7.0.1", "10.7.0.9/24"), server("10.8.0.1", "10.8.0.9/24")
 	for name, c := range map[string]struct {

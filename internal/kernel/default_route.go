@@ -95,7 +95,7 @@ func (k *Kernel) Routers(ctx context.Context, link string) ([]netip.Addr, error)
 	if err != nil {
 		return nil, err
 	}
-	routes, err := k.links.Routes(ctx, unix.RT_TABLE_MAIN)
+	routes, err := k.links.RoutesThrough(ctx, x.Index)
 	if err != nil {
 		return nil, err
 	}

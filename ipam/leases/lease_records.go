@@ -50,6 +50,7 @@ type Lease struct {
 	Void     bool      // there is nothing to release: the server refused its own offer, or another host uses the lease
 	Asking   bool      // the address request that obtained the lease is still running
 	refused  bool      // the server refused the last extension
+	lost     bool      // no server has granted the lease since a refusal
 	ended    bool      // the lease has expired, and the expiry was counted
 	// forgotten means that the server offers the address to others, so it has to be requested anew.
 	forgotten bool

@@ -83,7 +83,7 @@ func (b *Book) warnOfChanges(before, l dhcp.Lease) {
 		log.Warnf("the DHCP server has leased %s, which is in dhcp_fallback=%s; exclude that range from the server's", a, b.Fallback.RangeText())
 	}
 	if moved {
-		log.Warnf("the DHCP server now names router %s, before it was %s: containers keep their network's gateway until the network is created again",
+		log.Warnf("the DHCP server now names router %s, before it was %s: running containers keep their gateway; see weft doctor",
 			l.Router, before.Router)
 	}
 }
@@ -100,7 +100,9 @@ func (b *Book) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) er
 	}
 	known := offer.Granted.Add(-crossing)
 	switch {
-	case in == nil || l.Lease.Granted.After(known):
+	case in == nil: // a new router would offer the old one's address again and again
+		_ = h.Decline(ctx, b.link, to, offer) // if this fails, the error below says what is wrong
+	case l.Lease.Granted.After(known):
 	case !sameServer(l.Lease, offer): // the offering server may have replaced the granting one, so renew the lease to find out
 		h.renewSoon(b.link, func(o *Lease) bool { return o.Lease.Address.Addr() == a })
 	default:

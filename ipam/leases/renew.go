@@ -156,10 +156,15 @@ func (b *Book) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 		return fmt.Errorf("%w: %s offers %s, which %s granted: there are two DHCP servers on %s",
 			dhcp.ErrNoOffer, offer.Server, offer.Address.Addr(), had.Server, b.link)
 	})
-	if err != nil && silence != nil {
-		err = fmt.Errorf("%w; requesting a new lease failed too: %s", silence, err.Error())
+	switch {
+	case err == nil, silence == nil:
+		return got, err
+	case errors.Is(err, dhcp.ErrSilent):
+		return got, silence
+	case dhcp.RefusedByGrantor(err, had): // a server that is not authoritative refuses only by offering another address
+		return got, err
 	}
-	return got, err
+	return got, fmt.Errorf("%w to the renewal; requesting a new lease failed too: %s", dhcp.ErrSilent, err.Error())
 }
 
 // extendOne extends one lease. If the lease has expired or was refused, the container keeps using
@@ -178,16 +183,19 @@ func (b *Book) extendOne(ctx context.Context, l *Lease) {
 		return
 	}
 	before, had, wasWithdrawn := l.Trouble, l.Lease, l.withdrawn()
+	subject, wasRefused := l.subject(), l.Refused()
 	b.note(l, got, err)
 	ends := l.Expires()
 	b.Unlock()
 	log := h.log.WithField("pool", b.subnet.String())
 	switch {
+	case errors.Is(err, dhcp.ErrRefused) && !wasRefused:
+		log.WithError(err).Warnf("the lease of %s was not extended, and another device may get the address: see weft doctor", subject)
 	case err != nil && before == "":
 		log.WithError(err).Warnf("the lease of %s, which ends %s, was not extended: its container keeps the address, and weft tries again",
-			a, ends.Format(time.RFC3339))
+			subject, ends.Format(time.RFC3339))
 	case err == nil && before != "":
-		log.Infof("the lease of %s is extended again", a)
+		log.Infof("the lease of %s is extended again", subject)
 		h.renewSoon(b.link, (*Lease).unanswered) // the server replies again, so renew the other leases that got no reply
 	}
 	if errors.Is(err, dhcp.ErrRefused) && !wasWithdrawn {
@@ -220,11 +228,13 @@ func (b *Book) note(l *Lease, got dhcp.Lease, err error) {
 	switch {
 	case err == nil:
 		l.Trouble = ""
+		l.lost = false
 		l.Took(got)
 		b.count(Counts{Extended: 1})
 	case l.refused:
 		l.Trouble, l.Next = "refused: "+err.Error(), now.Add(l.least())
 		l.withdraw()
+		l.lost = true
 		b.count(Counts{Refused: 1})
 	default:
 		end := l.Lease.Granted.Add(l.Lease.Rebind)

@@ -1,6 +1,7 @@
 package leases
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"slices"
@@ -25,8 +26,23 @@ type LeaseStatus struct {
 	Lease   dhcp.Lease `json:"lease"` // the lease as the server granted it
 	Expires time.Time  `json:"expires"`
 	Trouble string     `json:"trouble,omitempty"` // why the last extension failed
+	// Refused means that the server has taken the address back, and Explicit that the container has it by --ip.
+	Refused  bool `json:"refused,omitempty"`
+	Explicit bool `json:"explicit,omitempty"`
 	// ClientIDText is the client identifier, if that is text.
 	ClientIDText string `json:"clientIdText,omitempty"`
+}
+
+// Refused reports whether a server has refused to extend the lease, and none has granted it since.
+func (l *Lease) Refused() bool { return l.lost }
+
+// subject names a lease in the log: its address, and its container if that is known.
+func (l *Lease) subject() string {
+	address := l.Lease.Address.Addr().String()
+	if name := cmp.Or(NameOf(l.Key), l.Station.Name); name != "" {
+		return address + " (container " + name + ")"
+	}
+	return address
 }
 
 // Router returns the router that the server named last, or "" if it cannot be used.
@@ -62,6 +78,7 @@ func (b *Book) Status() *Status {
 		s.Leases = append(s.Leases, LeaseStatus{
 			Address: l.Lease.Address.Addr(), Name: NameOf(l.Key), MAC: net.HardwareAddr(l.Station.MAC[:]).String(),
 			Lease: l.Lease, Expires: l.Expires().UTC(), Trouble: l.Trouble, ClientIDText: clientIDText(l.Station.ClientID),
+			Refused: l.Refused(), Explicit: l.Explicit,
 		})
 	}
 	slices.SortFunc(s.Leases, func(a, b LeaseStatus) int { return a.Address.Compare(b.Address) })

@@ -44,6 +44,8 @@ type Pool struct {
 	// Stranded has addresses that were assigned some time ago and have no endpoint; only for
 	// weft's own networks.
 	Stranded []netip.Addr `json:"stranded,omitempty"`
+	// Changes has the running containers that did not get the address of their name.
+	Changes []AddressChange `json:"changes,omitempty"`
 	// DHCP is set if the pool's addresses are leased.
 	DHCP *leases.Status `json:"dhcp,omitempty"`
 	// Server is set if an address server grants the addresses.
@@ -70,6 +72,14 @@ type Name struct {
 	Held     bool      `json:"held"`
 	Host     string    `json:"host,omitempty"` // the host that has the address, if it is another one
 	Released time.Time `json:"released,omitzero"`
+}
+
+// AddressChange says why a container has another address than at its previous start.
+type AddressChange struct {
+	Container string     `json:"container"`
+	From      netip.Addr `json:"from"`
+	To        netip.Addr `json:"to"`
+	Reason    string     `json:"reason"`
 }
 
 // KeptName is a name that had an address in a removed network. It gets that address again in a network with the same

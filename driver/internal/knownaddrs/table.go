@@ -100,6 +100,21 @@ func (t *Table) LateReply(k Key, from datapath.MAC, now time.Time) bool {
 	return true
 }
 
+// Unfinished reports whether the last probe of an address that was assigned all the same has proved nothing.
+func (t *Table) Unfinished(k Key) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e := t.entries[k]
+	return e != nil && e.failed && e.conflict == datapath.MAC{}
+}
+
+// Shared records that a device has the address of a running endpoint.
+func (t *Table) Shared(k Key, endpoint string, device datapath.MAC, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	*t.changeLocked(k, now) = entry{holder: Holder{Endpoint: endpoint}, running: true, changed: now, failed: true, conflict: device}
+}
+
 // Conflict returns the device that has replied after the probe of an address.
 func (t *Table) Conflict(k Key) (device datapath.MAC, found bool) {
 	t.mu.Lock()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -40,14 +41,22 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 		frames = []frameKind{knownProbe}
 		interval /= shortWaitDivisor
 	}
+	if p.Background {
+		frames = []frameKind{backgroundProbe, backgroundProbe, backgroundProbe}
+	}
+	q.ignored = p.Ignore
+	claim := q.claim
+	if p.OwnersOnly {
+		claim = q.lateClaim
+	}
 	send := func() error {
-		holder, taken = q.readQueued(q.claim) // frames may have filled the socket while the probe waited for its turn
+		holder, taken = q.readQueued(claim) // frames may have filled the socket while the probe waited for its turn
 		return q.send()
 	}
 	for _, kind := range frames {
 		err = r.queueFor(p.Addr).sendInTurn(ctx, &queuedFrame{kind: kind, addr: p.Addr, due: p.Due, send: send})
 		if err == nil && !taken {
-			holder, taken, err = q.awaitReply(ctx, interval)
+			holder, taken, err = q.awaitReply(ctx, interval, claim)
 		}
 		if taken || err != nil {
 			break
@@ -68,6 +77,7 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 type prober struct {
 	addr    netip.Addr
 	own     datapath.MAC // the MAC address of the probing link
+	ignored []datapath.MAC
 	request []byte
 	to      *unix.SockaddrLinklayer
 	file    *os.File // the socket is non-blocking, so waiting occupies no thread
@@ -150,14 +160,14 @@ func filterNeighbors(fd, index int, solicited datapath.MAC) error {
 }
 
 // awaitReply waits for a frame which shows that the address is taken.
-func (q *prober) awaitReply(ctx context.Context, wait time.Duration) (holder datapath.MAC, taken bool, err error) {
+func (q *prober) awaitReply(ctx context.Context, wait time.Duration, claim claimParser) (holder datapath.MAC, taken bool, err error) {
 	// The deadline counts from now, so that the probe gets its full time on a busy host too.
 	if err := q.file.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return datapath.MAC{}, false, fmt.Errorf("set deadline: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = q.file.SetReadDeadline(time.Unix(1, 0)) })
 	defer stop()
-	holder, err = q.listen(q.claim)
+	holder, err = q.listen(claim)
 	switch {
 	case err == nil:
 		return holder, true, nil
@@ -166,7 +176,7 @@ func (q *prober) awaitReply(ctx context.Context, wait time.Duration) (holder dat
 	case ctx.Err() != nil:
 		return datapath.MAC{}, false, ctx.Err()
 	}
-	holder, taken = q.readQueued(q.claim)
+	holder, taken = q.readQueued(claim)
 	return holder, taken, nil
 }
 
@@ -248,7 +258,7 @@ func (q *prober) readFrame(fd int, parse claimParser) (holder datapath.MAC, take
 	if ll, ok := name.(*unix.SockaddrLinklayer); !ok || ll.Pkttype > unix.PACKET_MULTICAST {
 		return datapath.MAC{}, false, nil
 	}
-	if a, holder := parse(b[:n], sourceOf(name)); a == q.addr {
+	if a, holder := parse(b[:n], sourceOf(name)); a == q.addr && !slices.Contains(q.ignored, holder) {
 		return holder, true, nil
 	}
 	return datapath.MAC{}, false, nil

@@ -20,7 +20,7 @@ const (
 	ownLimit = 10
 	// portLimit also counts the frames that starting containers cause. It leaves one for the host itself.
 	portLimit = 14
-	// backgroundLimit replaces portLimit for announcements that can wait. It leaves room for a whole start.
+	// backgroundLimit replaces portLimit for frames that can wait. It leaves room for a whole start.
 	backgroundLimit = 6
 
 	// startFrames is what a start adds in its first second: weft's announcement, the engine's, and the container's
@@ -44,14 +44,15 @@ const (
 	earlyProbe                   // a frame of a whole probe, except the last
 	lastProbe                    // the frame after which the container starts
 	backgroundAnnouncement
+	backgroundProbe // a frame for a container that runs already
 )
 
-// priority is lowest for the frames that go first. All probes share one, so that none can starve.
+// priority is lowest for the frames that go first. The probes of starts share one, so that none can starve.
 func (k frameKind) priority() int {
 	if k == urgentAnnouncement {
 		return 0
 	}
-	if k == backgroundAnnouncement {
+	if k == backgroundAnnouncement || k == backgroundProbe {
 		return 2
 	}
 	return 1
@@ -164,7 +165,7 @@ func (q *frameQueue) allowsLocked(kind frameKind) bool {
 		return atPort <= portLimit
 	case lastProbe:
 		return atPort+startFrames <= portLimit
-	case backgroundAnnouncement:
+	case backgroundAnnouncement, backgroundProbe:
 		return atPort <= backgroundLimit
 	case urgentAnnouncement, knownProbe:
 	}
@@ -199,7 +200,7 @@ func (q *frameQueue) sendLocked(f *queuedFrame) error {
 		if s := q.starts[f.addr]; s != nil {
 			s.announced = true
 		}
-	case earlyProbe:
+	case earlyProbe, backgroundProbe:
 	}
 	return nil
 }

@@ -35,8 +35,13 @@ func (l *Links) Routes(ctx context.Context, table byte) ([]RouteEntry, error) {
 	return l.routes(ctx, uint32(table), unix.RTPROT_UNSPEC)
 }
 
-func (l *Links) routes(ctx context.Context, table uint32, protocol byte) ([]RouteEntry, error) {
-	list, err := rtsock.Dump(ctx, func() ([]RouteEntry, error) { return l.dumps.routes(table, protocol) })
+// RoutesThrough returns the routes of the main table that lead through a link. The kernel leaves out the others.
+func (l *Links) RoutesThrough(ctx context.Context, index int) ([]RouteEntry, error) {
+	return l.routes(ctx, unix.RT_TABLE_MAIN, unix.RTPROT_UNSPEC, nl.NewRtAttr(unix.RTA_OIF, nl.Uint32Attr(uint32(index))))
+}
+
+func (l *Links) routes(ctx context.Context, table uint32, protocol byte, filters ...*nl.RtAttr) ([]RouteEntry, error) {
+	list, err := rtsock.Dump(ctx, func() ([]RouteEntry, error) { return l.dumps.routes(table, protocol, filters...) })
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
@@ -44,10 +49,13 @@ func (l *Links) routes(ctx context.Context, table uint32, protocol byte) ([]Rout
 }
 
 // routes returns the routes of a table that have the protocol. 0 means any.
-func (c *conn) routes(table uint32, protocol byte) ([]RouteEntry, error) {
+func (c *conn) routes(table uint32, protocol byte, filters ...*nl.RtAttr) ([]RouteEntry, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
 	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Protocol: protocol}})
 	req.AddData(nl.NewRtAttr(unix.RTA_TABLE, nl.Uint32Attr(table)))
+	for _, filter := range filters {
+		req.AddData(filter)
+	}
 	list, err := rtsock.Query(c.Socket, req, unix.RTM_NEWROUTE, parseRoute)
 	return slices.DeleteFunc(list, func(r RouteEntry) bool { return !r.To.IsValid() }), err
 }

@@ -41,6 +41,9 @@ func (d *daemon) adminCalls() map[string]admin.Call {
 		admin.PathIdentityAdopt: handler(d, (*components).adoptIdentity),
 		admin.PathIdentityKeep:  handler(d, (*components).keepIdentity),
 
+		admin.PathFollowRouter: handler(d, (*components).followRouter),
+		admin.PathCheckRouter:  handler(d, (*components).checkRouter),
+
 		admin.PathSecretPrune: handler(d, (*components).pruneSecrets),
 	}
 	for path, call := range calls {
@@ -122,6 +125,16 @@ func (p *components) network(ctx context.Context, what string) (any, error) {
 // antispoof handles `weft network antispoof`.
 func (p *components) antispoof(ctx context.Context, req AntispoofRequest) (any, error) {
 	return struct{}{}, p.driver.SetAntispoof(ctx, req.Network, req.On)
+}
+
+// followRouter handles `weft network follow-router`.
+func (p *components) followRouter(ctx context.Context, req FollowRouterRequest) (any, error) {
+	return struct{}{}, p.driver.SetFollowRouter(ctx, req.Network, req.On)
+}
+
+// checkRouter looks for a new router for `weft doctor`.
+func (p *components) checkRouter(ctx context.Context, req CheckRouterRequest) (any, error) {
+	return p.driver.CheckRouter(ctx, req.Network, req.Offered)
 }
 
 // expose handles `weft expose`.

@@ -16,6 +16,18 @@ type AntispoofRequest struct {
 	On      bool
 }
 
+// FollowRouterRequest is the request of `weft network follow-router`.
+type FollowRouterRequest struct {
+	Network string
+	On      bool
+}
+
+// CheckRouterRequest names a network, and the router that a DHCP server on its LAN offers, if any.
+type CheckRouterRequest struct {
+	Network string
+	Offered netip.Addr
+}
+
 // DrainRequest is the request of `weft drain` for one endpoint.
 type DrainRequest struct {
 	Network, Endpoint string

@@ -28,6 +28,7 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/kernel"
+	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/options"
@@ -174,6 +175,9 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 			DHCPSettings: func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool) {
 				return dhcpSettings(p.ipam.Lease(lan, subnet, a))
 			},
+			LeaseState: func(lan string, subnet netip.Prefix, a netip.Addr) probehint.LeaseState {
+				return p.ipam.LeaseState(lan, subnet, a)
+			},
 			Assigned: func(lan string, subnet netip.Prefix, a netip.Addr, endpoint string, mac datapath.MAC) {
 				p.ipam.Assigned(lan, subnet, a, endpoint, mac)
 			},
@@ -284,6 +288,7 @@ func (p *components) loops() map[string]func(context.Context) error {
 		"following the host's firewall":  p.driver.FollowForwardChains,
 		"watching the firewall":          p.kernel.Watch,
 		"announcing containers":          p.driver.Announce,
+		"probing addresses again":        p.driver.Reprobe,
 		"deleting what containers leave": p.driver.Sweep,
 		"asking for containers' names":   p.driver.WatchNames,
 		"asking for containers' health":  p.driver.WatchHealth,

@@ -35,7 +35,7 @@ import (
 var (
 	backupPrefixes = []string{instanceKey, machineKey, hostIDKey, duidKey, formerDUIDsKey, "ipam/replaced-duids", "ipam/ula", "swarm/self",
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
-		"pooluser/",
+		"pooluser/", "router/",
 		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
 	backupBootPrefixes = []string{record.EndpointPrefix, "parts/", "services/"}

@@ -20,7 +20,7 @@ var checks = []func(Facts) []health.Finding{
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers,
-	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads, checkMACFilters,
+	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads, checkMACFilters, checkNewRouters,
 	checkNetworkManagers, checkForeignAddresses,
 	checkDisabledSwarmPlugin, checkSwarmSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,
 }
@@ -75,6 +75,23 @@ func (f Facts) container(endpoint string) string {
 		}
 	}
 	return ""
+}
+
+// containerAt returns the name of the only container that has an address, or "".
+func (f Facts) containerAt(address string) string {
+	if f.Engine == nil {
+		return ""
+	}
+	var names []string
+	for _, c := range f.Engine.Containers {
+		if slices.ContainsFunc(c.Endpoints, func(e engine.Endpoint) bool { return e.IPv4.String() == address || e.IPv6.String() == address }) {
+			names = append(names, c.Name)
+		}
+	}
+	if len(names) != 1 {
+		return ""
+	}
+	return names[0]
 }
 
 func checkUnread(f Facts) (list []health.Finding) {

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netmanager"
+	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/logs"
@@ -97,6 +98,8 @@ type Plugin struct {
 	Servers map[string][]dhcp.Server
 	// outdated holds the containers of the networks whose subnet these servers do not serve, by network ID.
 	outdated map[string][]attachment
+	// unfollowed holds the new routers of the networks that keep their gateway, by network ID.
+	unfollowed map[string]driver.RouterReport
 }
 
 // ForSwarm reports whether the plugin has SCOPE=global.

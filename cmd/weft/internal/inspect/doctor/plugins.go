@@ -28,6 +28,13 @@ func checkPlugins(f Facts) (list []health.Finding) {
 				if name := f.container(x.ID); name != "" && x.Code == health.AddressConflict {
 					x.Do = hoststatus.ResolveConflict(name)
 				}
+				if x.Code == health.GatewayOutdated {
+					x = x.ForContainer(f.container(x.ID))
+				}
+				if name := f.containerAt(x.ID); name != "" && (x.Code == health.LeaseRefused || x.Code == health.LeaseTrouble) {
+					x = x.ForContainer(name)
+					x.Subject = "address " + x.ID + " of " + name
+				}
 				if x.Code == health.SenderRefused && f.isEgressGateway(f.container(x.ID)) {
 					x.Do = hoststatus.KeepAntispoofing
 				}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // Code names a kind of finding. It is stable: metrics, alerts and scripts use it.
@@ -60,6 +61,15 @@ func (f Finding) About(id string) Finding { f.ID = id; return f }
 // Doing returns the finding with a remedy that names its subject.
 func (f Finding) Doing(format string, args ...any) Finding {
 	f.Do = fmt.Sprintf(format, args...)
+	return f
+}
+
+// ForContainer puts a container's name, if it is known, into a remedy that ends with its restart.
+func (f Finding) ForContainer(name string) Finding {
+	const restart = "docker restart "
+	if before, _, ok := strings.Cut(f.Do, restart); ok && name != "" {
+		f.Do = before + restart + name
+	}
 	return f
 }
 

@@ -16,6 +16,10 @@ const (
 	PortWaiting      Code = "port-waiting"
 	PortLost         Code = "port-lost"
 	AddressConflict  Code = "address-conflict"
+	AddressChanged   Code = "address-changed"
+	GatewayOutdated  Code = "gateway-outdated"
+	RouterChanged    Code = "router-changed"
+	LeaseRefused     Code = "lease-refused"
 	PortWithheld     Code = "port-withheld"
 	SenderRefused    Code = "sender-refused"
 	SenderUnchecked  Code = "sender-unchecked"
@@ -196,6 +200,26 @@ var kinds = map[Code]Kind{
 		Follows: "clients reach sometimes the container and sometimes the device",
 		Do:      "give the device another address, or the container (--ip, or weft address reserve); then: docker restart CONTAINER",
 	},
+	AddressChanged: {
+		Severity: Note, Title: "a container did not get its previous address",
+		Follows: "clients that use the previous address do not reach it",
+		Do:      "tell them the new one; to keep devices off an address, reserve it at the router",
+	},
+	GatewayOutdated: {
+		Severity: Error, Title: "a container still has the LAN's previous router",
+		Follows: "without that router, it reaches only the LAN",
+		Do:      "docker restart CONTAINER",
+	},
+	RouterChanged: {
+		Severity: Warning, Title: "a network's gateway is not the LAN's router",
+		Follows: "its containers may reach only the LAN; if that gateway works and is your choice, write off instead of on",
+		Do:      "weft network follow-router NETWORK on, and restart its containers",
+	},
+	LeaseRefused: {
+		Severity: Error, Title: "a DHCP server has taken back a running container's address",
+		Follows: "another device may have it too, and clients then reach sometimes one and sometimes the other",
+		Do:      "docker restart CONTAINER",
+	},
 	PortWithheld: {
 		Severity: Warning, Title: "a port of `weft publish` stays closed",
 		Follows: "nobody reaches it on this network, where it might admit clients that you did not choose",
@@ -310,7 +334,7 @@ var kinds = map[Code]Kind{
 	},
 	LeaseTrouble: {
 		Severity: Warning, Title: "a DHCP server did not renew a lease",
-		Follows: "the container loses its address when the lease ends",
+		Follows: "another device may get the container's address when the lease ends",
 		Do:      "check that the DHCP server is running and still knows the container",
 	},
 	Unclaimed: {

@@ -95,6 +95,7 @@ func (d Host) Findings() []health.Finding {
 	list = append(list, d.closedPorts()...)
 	list = append(list, d.withheldPorts()...)
 	list = append(list, d.addressConflicts()...)
+	list = append(list, d.outdatedGateways()...)
 	list = append(list, d.unreleased()...)
 	list = append(list, clusterFindings(d.Cluster)...)
 	health.Sort(list)
@@ -207,12 +208,13 @@ func poolFindings(p report.Pool) (list []health.Finding) {
 		list = append(list, health.AddressStranded.Of(subject, "%s", a).About(name))
 	}
 	list = append(list, serverFindings(p)...)
+	list = append(list, addressChanges(p)...)
 	if p.DHCP == nil {
 		return list
 	}
 	for _, l := range p.DHCP.Leases {
 		if l.Trouble != "" {
-			list = append(list, health.LeaseTrouble.Of("address "+l.Address.String(), "%s", l.Trouble).About(l.Address.String()))
+			list = append(list, leaseFinding(p, l))
 		}
 	}
 	return list

@@ -41,6 +41,10 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 		health.PoolFull:        func(h *Host) { h.Pools = []report.Pool{{Warning: "nearly full"}} },
 		health.DHCPFallback:    func(h *Host) { h.Pools = []report.Pool{{Fallback: 1, Warning: "no server answered"}} },
 		health.AddressStranded: func(h *Host) { h.Pools = []report.Pool{{Stranded: []netip.Addr{netip.IPv6Loopback()}}} },
+		health.AddressChanged:  func(h *Host) { h.Pools = []report.Pool{{Changes: make([]report.AddressChange, 1)}} },
+		health.LeaseRefused: func(h *Host) {
+			h.Pools = []report.Pool{{DHCP: &leases.Status{Leases: []leases.LeaseStatus{{Trouble: "refused", Refused: true}}}}}
+		},
 		health.LeaseTrouble: func(h *Host) {
 			h.Pools = []report.Pool{{DHCP: &leases.Status{Leases: []leases.LeaseStatus{{}, {Trouble: "it says no"}}}}}
 		},

@@ -24,6 +24,8 @@ type Container struct {
 	Status   string    `json:"status"`
 	Networks []Network `json:"networks"`
 	Ports    []Port    `json:"ports"`
+	// Errors says what is wrong with the addresses or the gateway, and what to do.
+	Errors []string `json:"errors,omitempty"`
 }
 
 // Network has a container's addresses on one network.

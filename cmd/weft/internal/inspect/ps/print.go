@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// Print writes a table with one line for each container.
+// Print writes a table with one line for each container, and below it their errors.
 func Print(w io.Writer, list []Container) error {
 	rows := [][]string{{"NAME", "IMAGE", "STATUS", "NETWORKS", "ADDRESSES", "PORTS"}}
 	for _, c := range list {
@@ -21,7 +21,18 @@ func Print(w io.Writer, list []Container) error {
 		}
 		rows = append(rows, []string{c.Name, shortImage(c.Image), c.Status, cell(networks), cell(addrs), cell(c.Ports)})
 	}
-	return terminal.Table(terminal.Writer{Writer: w}, rows)
+	out := terminal.Writer{Writer: w}
+	if err := terminal.Table(out, rows); err != nil {
+		return err
+	}
+	for _, c := range list {
+		for _, text := range c.Errors {
+			if _, err := fmt.Fprintf(out, "ERROR: %s\n", text); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // cell formats a list in one line. The names of networks may contain tabs and line breaks.

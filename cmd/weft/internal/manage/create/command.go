@@ -10,6 +10,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
@@ -44,6 +45,8 @@ type Command struct {
 	EngineConfig    engine.Config
 	EngineConfigErr error
 	Warn            func(line string)
+
+	olderPlugin bool // olderPlugin means that the plugin does not know the option follow_router.
 }
 
 // Run creates the network, unless it exists as requested.
@@ -94,8 +97,10 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	if err != nil {
 		return err
 	}
-	c.warnOfHostBinding(n)
-	c.warnOfHypervisor(n)
+	if !c.olderPlugin { // The first attempt has warned.
+		c.warnOfHostBinding(n)
+		c.warnOfHypervisor(n)
+	}
 	// The plugin requires an answer from a DHCP server only if it gets no subnet, but `docker run --ip` needs one.
 	list := []steps.Step{c.createStep(n)}
 	hasSubnet := len(n.subnets) > 0
@@ -108,7 +113,12 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 		list = []steps.Step{c.createStep(n.withoutSubnet())}
 		hasSubnet = false
 	}
-	if err := c.run(ctx, n, list...); err != nil {
+	err = c.run(ctx, n, list...)
+	if err != nil && !c.olderPlugin && strings.Contains(err.Error(), `option "`+record.OptionFollowRouter) {
+		c.olderPlugin = true
+		return c.createLAN(ctx, r)
+	}
+	if err != nil {
 		return l.adviseRange(n, err)
 	}
 	if c.Runner.DryRun {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/macfilter"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/lanlink"
@@ -118,8 +119,11 @@ func (c Command) planLAN(r Request) (network, lan, error) {
 		}
 		return n, l, nil
 	}
-	if n.subnets[0].Contains(l.router) {
-		n.gateway = cmp.Or(n.gateway, l.router)
+	if n.subnets[0].Contains(l.router) && !n.gateway.IsValid() {
+		n.gateway = l.router
+		if !c.olderPlugin {
+			setDefault(n.options, record.OptionFollowRouter, "true")
+		}
 	}
 	return n, l, cmp.Or(n.checkGateway(), l.checkRange(n))
 }

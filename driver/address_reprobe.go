@@ -1,0 +1,176 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/weftnet/weft/driver/internal/knownaddrs"
+	"github.com/weftnet/weft/driver/internal/reprobe"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/supervise"
+)
+
+// reprobeInterval is the time between two looks at carriers and leases, while an address is in doubt.
+const reprobeInterval = 2 * time.Second
+
+// Reprobe probes the addresses of running containers again, until ctx ends: those that were assigned without a carrier,
+// and those whose lease no server confirms.
+func (d *Driver) Reprobe(ctx context.Context) error {
+	for {
+		wait := period
+		if d.reprobeAll(ctx) {
+			wait = reprobeInterval
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-d.reprobeDue:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// scheduleReprobe notes a joined endpoint whose probe may not have reached the LAN. The endpoint is locked.
+func (d *Driver) scheduleReprobe(n *network, e *endpoint) {
+	link := n.probeLink()
+	if link == "" {
+		return
+	}
+	signs := d.leaseSigns(n.rec, e.rec)
+	unfinished := false
+	for _, a := range e.rec.Addrs {
+		unfinished = unfinished || d.known.Unfinished(knownaddrs.Key{Link: link, Addr: a.Addr()})
+	}
+	if !unfinished && !signs.LeaseInDoubt {
+		return
+	}
+	signs.CarrierChanges = d.pacedLAN.CarrierChanges(link)
+	e.reprobe.Store(new(reprobe.Schedule{}.After(signs, d.now())))
+	supervise.Wake(d.reprobeDue)
+}
+
+func (d *Driver) leaseSigns(n record.Network, e record.Endpoint) (signs reprobe.Signs) {
+	for _, a := range e.Addrs {
+		lease := d.leaseState(n, a.Addr())
+		signs.LeaseInDoubt = signs.LeaseInDoubt || lease.InDoubt
+		signs.LeaseRefused = signs.LeaseRefused || lease.Refused
+	}
+	return signs
+}
+
+// probedLAN is a copy of what the probes need of a network, so that they hold no lock.
+type probedLAN struct {
+	n         *network
+	rec       record.Network
+	link      string
+	gateway   netip.Addr
+	endpoints map[*endpoint]record.Endpoint // the running endpoints without a known conflict
+}
+
+func (d *Driver) probedLANs() (list []probedLAN) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.networks {
+		if n.deleting || n.probeLink() == "" || n.wrongParent.Load() {
+			continue
+		}
+		l := probedLAN{n: n, rec: n.rec, link: n.probeLink(), endpoints: map[*endpoint]record.Endpoint{}}
+		if s, ok := d.routerSubnet(n.rec); ok {
+			l.gateway = cmp.Or(n.router.Gateway, s.Router())
+		}
+		for _, e := range n.endpoints {
+			if e.holds() && (e.joined || e.loaded) && d.conflictsLocked(n, e) == nil {
+				l.endpoints[e] = e.rec
+			}
+		}
+		list = append(list, l)
+	}
+	return list
+}
+
+// reprobeAll sends the probes that are due, and reports whether any address was in doubt.
+func (d *Driver) reprobeAll(ctx context.Context) (inDoubt bool) {
+	for _, l := range d.probedLANs() {
+		carrierChanges := sync.OnceValue(func() int { return d.pacedLAN.CarrierChanges(l.link) })
+		due := map[*endpoint]reprobe.Signs{}
+		for e, rec := range l.endpoints {
+			signs := d.leaseSigns(l.rec, rec)
+			if signs.LeaseInDoubt {
+				e.reprobe.CompareAndSwap(nil, new(reprobe.Schedule))
+			}
+			schedule := e.reprobe.Load()
+			if schedule == nil {
+				continue
+			}
+			inDoubt = true
+			signs.CarrierChanges = carrierChanges()
+			if schedule.Due(signs, d.now()) {
+				due[e] = signs
+			}
+		}
+		if len(due) > 0 {
+			d.reprobeLAN(ctx, l, due)
+		}
+	}
+	return inDoubt
+}
+
+// reprobeLAN probes the addresses of some endpoints. It begins with the gateway: a switch's port may have a carrier long
+// before it forwards, and some routers answer ARP for their clients.
+func (d *Driver) reprobeLAN(ctx context.Context, l probedLAN, due map[*endpoint]reprobe.Signs) {
+	router, reached := d.probeGateway(ctx, l)
+	for e, signs := range due {
+		err := d.reprobeEndpoint(ctx, l, e, router)
+		if err == nil && reached && !signs.LeaseInDoubt {
+			e.reprobe.Store(nil)
+		} else {
+			e.reprobe.Store(new(e.reprobe.Load().After(signs, d.now())))
+		}
+	}
+}
+
+// probeGateway returns the gateway's MAC address. A LAN without a gateway counts as reached.
+func (d *Driver) probeGateway(ctx context.Context, l probedLAN) (router datapath.MAC, reached bool) {
+	if !l.gateway.IsValid() {
+		return router, true
+	}
+	router, reached, err := d.pacedLAN.ProbeOnLAN(ctx, datapath.Probe{Link: l.link, Addr: l.gateway, OwnersOnly: true, Background: true})
+	return router, reached && err == nil
+}
+
+// errRouterReturned means that a reply to a probe came from a router that had been silent just before.
+var errRouterReturned = errors.New("the router has returned during the probe")
+
+// reprobeEndpoint probes the addresses of an endpoint, and records a conflict.
+func (d *Driver) reprobeEndpoint(ctx context.Context, l probedLAN, e *endpoint, router datapath.MAC) error {
+	rec := l.endpoints[e]
+	for _, a := range rec.Addrs {
+		if !d.stillHolds(l.n, e) {
+			return nil
+		}
+		p := datapath.Probe{Link: l.link, Addr: a.Addr(), OwnersOnly: true, Background: true, Ignore: []datapath.MAC{rec.MAC}}
+		if p.Addr != l.gateway {
+			p.Ignore = append(p.Ignore, router)
+		}
+		device, taken, err := d.pacedLAN.ProbeOnLAN(ctx, p)
+		if err != nil {
+			return err
+		}
+		if !taken || !d.stillHolds(l.n, e) {
+			continue
+		}
+		if router == (datapath.MAC{}) {
+			if returned, _ := d.probeGateway(ctx, l); returned == device {
+				return errRouterReturned
+			}
+		}
+		d.known.Shared(knownaddrs.Key{Link: l.link, Addr: p.Addr}, rec.ID, device, d.now())
+		d.warnOfConflict(l.n, p.Addr, device)
+	}
+	return nil
+}

@@ -1,0 +1,26 @@
+package routerchange
+
+import "net/netip"
+
+// Record is stored beside a LAN network. A network of release 1.0.0 has the zero Record.
+type Record struct {
+	Version int
+	// Follow is nil if the network was created with a gateway, and without the option follow_router.
+	Follow *bool `json:",omitempty"`
+	// Gateway has replaced the gateway with which the network was created.
+	Gateway netip.Addr `json:",omitzero"`
+}
+
+// Follows reports whether starts take a new router. fromDHCP means that a DHCP server supplied the network's gateway.
+func (r Record) Follows(fromDHCP bool) bool {
+	if r.Follow == nil {
+		return fromDHCP
+	}
+	return *r.Follow
+}
+
+// Report is the result of looking for a new router. It is zero if there is nothing to report.
+type Report struct {
+	Present, New netip.Addr
+	Follows      bool
+}

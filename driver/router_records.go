@@ -1,0 +1,147 @@
+package driver
+
+import (
+	"context"
+	"encoding/json"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/driver/internal/routerchange"
+	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/store"
+)
+
+// Earlier releases would refuse new fields in the records of networks and endpoints, so routers have their own keys.
+const (
+	routerPrefix  = "router/"  // a network's routerchange.Record
+	gatewayPrefix = "gateway/" // an endpoint's gateway, unless it is that of the network's record
+)
+
+func gatewayKey(e *endpoint) string { return gatewayPrefix + e.rec.Network + "/" + e.rec.ID }
+
+func (d *Driver) routerRecord(n *network) routerchange.Record {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return n.router
+}
+
+// updateRouterRecord changes a network's router record. No lock is held.
+func (d *Driver) updateRouterRecord(ctx context.Context, n *network, change func(*routerchange.Record)) error {
+	if !d.lockNetwork(n, &n.mu) {
+		return unknownNetwork(n.id)
+	}
+	defer n.mu.Unlock()
+	r := n.router
+	change(&r)
+	return d.saveRouterRecord(ctx, n, r)
+}
+
+// saveRouterRecord writes a network's router record. The network is locked for writing.
+func (d *Driver) saveRouterRecord(ctx context.Context, n *network, r routerchange.Record) error {
+	r.Version = store.RecordVersion
+	if err := put(ctx, d.nets, routerPrefix+n.id, r); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n.router = r
+	return nil
+}
+
+// createRouterRecord stores whether a new network follows the router. The network is locked for writing.
+func (d *Driver) createRouterRecord(ctx context.Context, n *network) error {
+	if _, ok := d.routerSubnet(n.rec); !ok {
+		return nil
+	}
+	return d.saveRouterRecord(ctx, n, routerchange.Record{Follow: n.rec.Options.FollowRouter})
+}
+
+// deleteRouterRecord deletes the router record of a deleted network, also one whose write seemed to fail.
+func (d *Driver) deleteRouterRecord(ctx context.Context, n *network) error {
+	if _, ok := d.routerSubnet(n.rec); !ok {
+		return nil
+	}
+	return d.nets.Delete(ctx, routerPrefix+n.id)
+}
+
+// recordGateway stores the gateway that a joining endpoint gets. The endpoint is locked.
+func (d *Driver) recordGateway(ctx context.Context, n *network, e *endpoint) error {
+	if !n.router.Gateway.IsValid() {
+		return d.forgetGateway(ctx, e)
+	}
+	d.mu.Lock()
+	e.gateway = n.router.Gateway
+	d.mu.Unlock()
+	return put(ctx, d.eps, gatewayKey(e), e.gateway)
+}
+
+// forgetGateway reverses recordGateway. The endpoint is locked.
+func (d *Driver) forgetGateway(ctx context.Context, e *endpoint) error {
+	if !e.gateway.IsValid() {
+		return nil
+	}
+	if err := d.eps.Delete(ctx, gatewayKey(e)); err != nil {
+		return err
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e.gateway = netip.Addr{}
+	return nil
+}
+
+// replaceGateway puts an endpoint's recorded gateway, if it has one, into the response to Join.
+func replaceGateway(at *mode.Attachment, n record.Network, gateway netip.Addr) {
+	s, _ := n.Subnet(gateway)
+	if i := slices.IndexFunc(at.Gateways, s.Pool.Contains); i >= 0 {
+		at.Gateways[i] = gateway
+	}
+}
+
+// loadRouters reads the router records. It deletes those whose network an earlier release has deleted.
+func (d *Driver) loadRouters(ctx context.Context, networks map[string]*network) error {
+	list, err := d.nets.List(ctx, routerPrefix)
+	if err != nil {
+		return err
+	}
+	for _, r := range list {
+		if n := networks[strings.TrimPrefix(r.Key, routerPrefix)]; n != nil {
+			err = store.Decode(r.Key, r.Value, &n.router)
+		} else {
+			err = d.nets.Delete(ctx, r.Key)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readableRouters returns an error if this release cannot decode a router record.
+func readableRouters(ctx context.Context, nets records) error {
+	list, err := nets.List(ctx, routerPrefix)
+	for _, r := range list {
+		err = join(err, store.Decode(r.Key, r.Value, new(routerchange.Record)))
+	}
+	return err
+}
+
+// loadGateways gives the endpoints their gateways. It deletes records that are unreadable, or whose endpoint is gone.
+func (d *Driver) loadGateways(ctx context.Context, networks map[string]*network) error {
+	list, err := d.eps.List(ctx, gatewayPrefix)
+	if err != nil {
+		return err
+	}
+	for _, r := range list {
+		networkID, endpointID, _ := strings.Cut(strings.TrimPrefix(r.Key, gatewayPrefix), "/")
+		var gateway netip.Addr
+		err := json.Unmarshal(r.Value, &gateway)
+		if n := networks[networkID]; err == nil && n != nil && n.endpoints[endpointID] != nil {
+			n.endpoints[endpointID].gateway = gateway
+		} else if err := d.eps.Delete(ctx, r.Key); err != nil {
+			return err
+		}
+	}
+	return nil
+}

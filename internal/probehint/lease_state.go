@@ -1,0 +1,13 @@
+package probehint
+
+import "net/netip"
+
+// LeaseState is what the driver needs to know of a lease to decide whether to probe its address or its router.
+type LeaseState struct {
+	// InDoubt means that no server has confirmed the lease when it was last requested, and Refused that one has said no.
+	InDoubt, Refused bool
+	// Router is the router of a lease that is not in doubt.
+	Router netip.Addr
+	// GatewayFromServer means that the network was created without --gateway.
+	GatewayFromServer bool
+}
