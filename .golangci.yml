@@ -205,6 +205,10 @@ linters:
           list-mode: strict
           files: ["**/ipam/book/*.go", "!$test"]
           allow: [encoding/binary, fmt, maps, math/bits, net/netip, slices, strings, time, go4.org/netipx]
+        dhcp-rules:
+          list-mode: strict
+          files: ["**/ipam/internal/dhcprules/*.go", "!$test"]
+          allow: [cmp, net/netip, slices, time, go4.org/netipx]
         blocks:
           list-mode: lax
           files: ["**/ipam/blocks/*.go", "!$test"]

@@ -35,6 +35,12 @@ type Order struct {
 	Force bool `json:",omitempty"`
 	// Stranded releases all addresses without an endpoint, of the pool if one is given.
 	Stranded bool `json:",omitempty"`
+	// Removed releases the idle leases of all names but Containers, which are those that the engine has.
+	Removed    bool     `json:",omitempty"`
+	Containers []string `json:",omitempty"`
+	// Last ends the range that static declares from Address on. Remove takes the declaration back.
+	Last   netip.Addr `json:",omitzero"`
+	Remove bool       `json:",omitempty"`
 	// LAN selects the pool for pin and unpin, together with Pool: the link of the network, or the scope of its tenant.
 	LAN string `json:",omitempty"`
 	// Manual means that the user has chosen the address to pin.
@@ -66,11 +72,17 @@ func (i *IPAM) Execute(ctx context.Context, o Order) (string, error) {
 	if o.Do == "release" && o.Stranded {
 		return i.commandReleaseStranded(ctx, o)
 	}
+	if o.Do == "release" && o.Removed {
+		return i.commandReleaseRemoved(ctx, o)
+	}
+	if o.Do == "static" {
+		return i.commandStatic(ctx, o)
+	}
 	if err := i.checkSpaceNamed(o); err != nil {
 		return "", err
 	}
-	if o.Do == "forget" && slotName.MatchString(o.Name) {
-		return i.commandForgetSlot(ctx, o)
+	if o.Do == "forget" {
+		return i.commandForgetWithLeases(ctx, o)
 	}
 	return i.executeInPool(ctx, o)
 }
@@ -366,6 +378,7 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 	if err != nil {
 		return "", err
 	}
+	i.clearWayForReservation(ctx, p, o)
 	done := fmt.Sprintf("address %s of pool %s is reserved for %s", r, p.Prefix, o.Name)
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/probehint"
+	"github.com/weftnet/weft/ipam/internal/dhcprules"
 )
 
 func TestProbeHintConfirmsOnlyPreviousAddressFromServer(t *testing.T) {
@@ -19,6 +20,7 @@ func TestProbeHintConfirmsOnlyPreviousAddressFromServer(t *testing.T) {
 			return nil
 		}
 		address, _, _ := strings.Cut(l.addressFor(leasedPool, name, ""), "/")
+		l.after(dhcprules.BriefRun)
 		l.stopContainers(address)
 		return hint
 	}

@@ -8,11 +8,70 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
+	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
+
+// beginLeaseRequest chooses the client of a request, and marks it as in use until [IPAM.endLeaseRequest].
+func (i *IPAM) beginLeaseRequest(ctx context.Context, p *pool, r addressRequest) (*leaseRequest, error) {
+	q := &leaseRequest{addressRequest: r, pool: p}
+	p.mu.Lock()
+	if p.closed {
+		p.mu.Unlock()
+		return nil, errPoolGone
+	}
+	p.Use(r.id.Sub)
+	lost := p.Expire(i.now())
+	key := p.clientKey(&q.addressRequest, i.now())
+	p.leases.Use(key)
+	bound := cmp.Or(p.Named(q.name).Address, q.former)
+	keeps := p.Options.Keep != 0
+	q.failure = p.leases.Silence()
+	p.mu.Unlock()
+	i.forgetNames(ctx, p, lost)
+
+	name := leases.NameOf(key)
+	last := i.setClient(ctx, q, key).AddressIn(p.Prefix)
+	i.useChosenMAC(ctx, q)
+	q.lastLeased = cmp.Or(p.retainedLeases()[key].Lease.Address.Addr(), last)
+	q.rules = dhcprules.Request{
+		Client: key, Numbered: name == "", IP: r.want, Reserved: p.reservationOf(key).Addr,
+		EndpointFollows: r.kind == book.Explicit && i.onlyOwnDriver(p),
+	}
+	if keeps { // the name's binding may be a fallback address, or lost to a throwaway container
+		q.rules.Previous = cmp.Or(last, bound)
+	}
+	if q.rules.Fixed().IsValid() || q.former.IsValid() || q.forSlot() {
+		i.clients.EndFirstRun(name)
+	}
+	q.firstRun = i.clients.FirstRun(name)
+	return q, nil
+}
+
+// setClient gives a request the identity of the client with a key, and returns that client.
+func (i *IPAM) setClient(ctx context.Context, q *leaseRequest, key string) dhcpclients.Client {
+	p := q.pool
+	client := i.chooseClient(ctx, p, q.addressRequest, key, q.want)
+	identity := i.clientIdentity(p, client, key, p.reservationOf(key).MAC)
+	if q.name != "" && key == p.pinnedKey(q.want) { // Docker has been upgraded since the address was pinned
+		identity.Name = i.clientIdentity(p, client, leases.NameKey(q.name), options.MAC{}).Name
+	}
+	q.record = leases.Record{Version: store.RecordVersion, Key: key, Station: identity}
+	return client
+}
+
+// reservationOf returns the reservation for the client with a key, or the zero Reservation.
+func (p *pool) reservationOf(key string) options.Reservation {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	reservation, _ := p.Reservation(leases.NameOf(key))
+	return reservation
+}
 
 // chooseClient returns the DHCP client for a key, and moves its retained lease into the pool. want is the address that
 // the container requests, or zero. A client without a name belongs to its pool's space.
@@ -77,32 +136,42 @@ func (i *IPAM) clientIdentity(p *pool, c dhcpclients.Client, key string, mac opt
 	return asPinned(s, p.pinsByKey()[key])
 }
 
-// clientKey chooses the key of the DHCP client for a request; p.mu is held. hint is the client's reserved or last
-// address.
-func (p *pool) clientKey(r *addressRequest, now time.Time) (key string, hint netip.Addr, mac options.MAC) {
-	if key := p.pinnedKey(r.want); key != "" && !p.leases.InUse(key) {
-		return key, r.want, mac
+// clientKey chooses the key of the DHCP client for a request; p.mu is held. The request loses its name if another
+// container with that name is running.
+func (p *pool) clientKey(r *addressRequest, now time.Time) string {
+	second := *r
+	second.useNextName()
+	c := dhcprules.Candidates{
+		Pin: p.pinnedKey(r.want), Reservation: keyOfName(p.ReservedFor(r.want)),
+		Name: keyOfName(r.name), SecondName: keyOfName(second.name), Number: p.freeNumber(now), InUse: map[string]bool{},
 	}
-	if owner := p.ReservedFor(r.want); r.name == "" && owner != "" && !p.leases.InUse(leases.NameKey(owner)) {
-		res, _ := p.Reservation(owner) // before Docker 29 no name is sent, so an explicit request is assumed to be the owner's
-		return leases.NameKey(owner), res.Addr, res.MAC
+	for _, key := range []string{c.Pin, c.Reservation, c.Name, c.SecondName} {
+		c.InUse[key] = p.leases.InUse(key)
 	}
-	for r.name != "" && p.leases.InUse(leases.NameKey(r.name)) { // another container with the same name is running
-		r.useNextName()
+	key := dhcprules.ChooseClient(c)
+	if key == c.SecondName || key == c.Number {
+		r.name = leases.NameOf(key)
+		r.former = netip.Addr{}
 	}
-	key = leases.NameKey(r.name)
-	if res, ok := p.Reservation(r.name); ok {
-		return key, res.Addr, res.MAC
+	return key
+}
+
+// keyOfName returns the key of a name's client, or "" for no name.
+func keyOfName(name string) string {
+	if name == "" {
+		return ""
 	}
-	if r.name != "" {
-		return key, cmp.Or(p.Named(r.name).Address, r.former), mac
-	}
+	return leases.NameKey(name)
+}
+
+// freeNumber returns the key of a client without a name, preferably of one that has just stopped; p.mu is held.
+func (p *pool) freeNumber(now time.Time) string {
 	pinned := p.pinnedClients()
 	unavailable := func(key string) bool { return p.leases.InUse(key) || pinned[leases.IAID(p.Space, key)] }
 	if key, ok := p.RecentKey(now, unavailable); ok {
-		return key, hint, mac
+		return key
 	}
-	return leases.LowestNumber(unavailable), hint, mac
+	return leases.LowestNumber(unavailable)
 }
 
 // numberedKey returns the key of the DHCP client that has leased an address, or "" if that key is a container name.

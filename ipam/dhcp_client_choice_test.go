@@ -105,8 +105,7 @@ func TestContainerOnTwoNetworksKeepsTwoDHCPClients(t *testing.T) {
 
 func TestDHCPClientMovesOnlyBetweenNetworksOfItsLAN(t *testing.T) {
 	l := newDHCPHost(t, nil)
-	l.wantClient(leasedPool, "web", "", firstLeased, "dhcp=lan0")
-	l.stopContainers(firstLeased)
+	l.runService("web", "", firstLeased)
 	l.wantClient(l.up("lan1"), "web", "", secondLeased, "dhcp=lan1")
 	o := l.reboot(time.Minute, dhcp.ErrSilent)
 	l.wantClient(l.up("lan0"), "web", "", firstLeased, "dhcp=lan0")

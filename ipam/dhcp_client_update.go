@@ -1,7 +1,9 @@
 package ipam
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -50,13 +52,15 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	p.leases.StopExtending(l) // no other renewal can start while the address is locked
 	p.mu.Lock()
 	old, lease, unconfirmed := l.Station, l.Lease, l.Unconfirmed()
+	ownMAC := cmp.Or(l.OwnMAC, old.MAC)
 	l.EndpointOptions = t
 	i.slotClientIDs.put(p.Prefix, p.Requester(a), t)
 	t = t.Over(p.Options.DHCPOptionsFor(leases.NameOf(l.Key)))
 	p.mu.Unlock()
 	s := old
-	if mac != (options.MAC{}) {
-		s.MAC = mac
+	s.MAC = cmp.Or([6]byte(mac), ownMAC)
+	if a.Is4() {
+		i.noteChosenMAC(ctx, p, l.Key, ownMAC, s.MAC)
 	}
 	if len(dhcpOptions) > 0 {
 		t.Apply(&s, leases.NameOf(l.Key))
@@ -69,7 +73,7 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	}
 	if a.Is4() && !unconfirmed {
 		if lease, err = p.leases.Change(ctx, old, s, lease); err != nil {
-			return err
+			return i.explainFailedChange(p, l.Key, err)
 		}
 	}
 	p.mu.Lock()
@@ -82,6 +86,19 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	}
 	p.mu.Unlock()
 	return p.leases.Put(ctx, l)
+}
+
+// explainFailedChange adds what to type, if the server has another address for the MAC address of a client's endpoint.
+func (i *IPAM) explainFailedChange(p *pool, key string, err error) error {
+	other, ok := errors.AsType[*leases.OtherAddressError](err)
+	if !ok {
+		return err
+	}
+	container := ""
+	if i.remembersMAC(p, key) {
+		container = leases.NameOf(key)
+	}
+	return adviseOnOtherAddress(other, container, p.Prefix)
 }
 
 // endLeaseUpdate ends the busy state of a leased address, whose next extension may now be due.

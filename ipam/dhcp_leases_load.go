@@ -44,7 +44,7 @@ func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool, expli
 			l.Explicit = explicit[holding{p, a}]
 			if pools[id.Pool] != nil && !p.Taken(a) {
 				if p.keeps(l) {
-					if p.leases.Retain(l) {
+					if i.retain(p, l) {
 						continue
 					}
 					if err := p.leases.Delete(ctx, a); err != nil {
@@ -66,6 +66,14 @@ func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool, expli
 		i.queueCleanup(c)
 	}
 	return nil
+}
+
+// retain retains a stored lease without a container. It returns false if the lease cannot be reused.
+func (i *IPAM) retain(p *pool, l *leases.Lease) bool {
+	if _, atShutdown := i.left[p.String()][l.Lease.Address.Addr()]; atShutdown {
+		return p.leases.RetainFromShutdown(l)
+	}
+	return p.leases.Retain(l)
 }
 
 // releaseOrphanLeases releases the leases of a pool that is gone. The caller holds the changes lock.

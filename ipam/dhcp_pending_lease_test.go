@@ -9,6 +9,8 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
+var nasMAC = options.MAC{2, 0, 0, 0, 0, 0x33}
+
 // newPendingHost returns a host whose network has weft's driver, and a server that refuses all requests.
 func newPendingHost(t *testing.T) (*dhcpHost, *outage) {
 	t.Helper()
@@ -22,13 +24,13 @@ func newPendingHost(t *testing.T) (*dhcpHost, *outage) {
 
 // runWithMAC starts and stops a container with --ip and --mac-address. The server refuses its first request, and
 // answers the second with answer.
-func (l *dhcpHost) runWithMAC(server *outage, answer error) {
+func (l *dhcpHost) runWithMAC(server *outage, mac options.MAC, answer error) {
 	l.tb.Helper()
 	server.err = dhcp.ErrRefused
 	l.startContainer("nas", firstLeased, firstLeased)
 	server.err = answer
 	subnet, a := netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(firstLeased)
-	if err := l.SetDHCPClient(l.tb.Context(), "lan0", subnet, a, options.MAC{2, 0, 0, 0, 0, 0x33}, nil); !errors.Is(err, answer) {
+	if err := l.SetDHCPClient(l.tb.Context(), "lan0", subnet, a, mac, nil); !errors.Is(err, answer) {
 		l.tb.Fatalf("%v, want %v", err, answer)
 	}
 	l.stopContainers(firstLeased)
@@ -43,8 +45,8 @@ func TestNoPendingLeaseForAnotherDriver(t *testing.T) {
 func TestPendingLeaseKeepsRetainedOneUntilServerAnswers(t *testing.T) {
 	for answer, want := range map[error]int{dhcp.ErrSilent: 1, dhcp.ErrRefused: 0} {
 		l, server := newPendingHost(t)
-		l.runWithMAC(server, nil)
-		l.runWithMAC(server, answer)
+		l.runWithMAC(server, nasMAC, nil)
+		l.runWithMAC(server, options.MAC{2, 0, 0, 0, 0, 0x44}, answer)
 		if got := l.leaseRecords(); got != want {
 			t.Errorf("%v: %d leases, want %d", answer, got, want)
 		}
@@ -53,7 +55,8 @@ func TestPendingLeaseKeepsRetainedOneUntilServerAnswers(t *testing.T) {
 
 func TestIgnoredMACCausesNoFallback(t *testing.T) {
 	l, server := newPendingHost(t)
-	l.runWithMAC(server, nil)
+	l.runWithMAC(server, nasMAC, nil)
+	l.poolUsers = nil // as beside another driver's network, the name asks with its own MAC address
 	server.err = dhcp.ErrSilent
 	l.startContainer("nas", firstLeased, firstLeased)
 	server.err = nil
@@ -63,4 +66,22 @@ func TestIgnoredMACCausesNoFallback(t *testing.T) {
 func TestNoPendingLeaseInFallbackRange(t *testing.T) {
 	l, _ := newPendingHost(t)
 	l.startContainer("nas", "10.77.0.241", "error:")
+}
+
+func TestNameAsksWithLastMACAndLosesItWithTheFlag(t *testing.T) {
+	l, server := newPendingHost(t)
+	l.runWithMAC(server, nasMAC, nil)
+	subnet, a := netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(firstLeased)
+	l.startContainer("nas", "", firstLeased)
+	if mac := l.macAt(firstLeased); mac != nasMAC || !l.LeasePending("lan0", subnet, a) {
+		t.Fatalf("the client has %x, or the driver need not confirm that", mac)
+	}
+	if err := l.SetDHCPClient(t.Context(), "lan0", subnet, a, options.MAC{}, nil); err != nil || l.macAt(firstLeased) == nasMAC {
+		t.Fatalf("without --mac-address: %x, %v", l.macAt(firstLeased), err)
+	}
+	l.stopContainers(firstLeased)
+	l.startContainer("nas", "", firstLeased)
+	if l.macAt(firstLeased) == nasMAC {
+		t.Error("the name still asks with that MAC address")
+	}
 }

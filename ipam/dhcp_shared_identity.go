@@ -26,7 +26,7 @@ func (i *IPAM) checkSharedIdentity(p *pool, r addressRequest, a netip.Addr, conf
 	}
 	name := leases.NameOf(l.Key)
 	reservation, _ := p.Reservation(name)
-	if name == "" || reservation.MAC == device.MAC {
+	if name == "" || reservation.MAC == device.MAC || l.OwnMAC != [6]byte{} {
 		return nil
 	}
 	// If the container had the address before, the reply may be from the ARP cache of a switch or an access point.

@@ -39,7 +39,7 @@
 //   - In a shared space, a host's view of the others may be late. The write to the store decides:
 //     see package claims. Until the store has responded once, requests for shared spaces fail;
 //     others do not wait for it.
-//   - In a pool with DHCP, the server chooses: see dhcp_leases.go and package leases. No lock is held during the
+//   - In a pool with DHCP, the server chooses: see the packages dhcprules and leases. No lock is held during the
 //     exchange. The DHCP client is marked as in use first, so that no two requests use the same one. Record the lease
 //     after the offer and before the request, then the address, and delete them in reverse order. A lease without an
 //     address record was in flight when the process died: the cleanup loop releases it, unless a name keeps it. Until

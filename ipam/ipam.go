@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sirupsen/logrus"
+	"go4.org/netipx"
 
 	"github.com/weftnet/weft/ipam/claims"
 	"github.com/weftnet/weft/ipam/disk"
@@ -18,6 +19,7 @@ import (
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/internal/keptnames"
 	"github.com/weftnet/weft/ipam/internal/pins"
+	"github.com/weftnet/weft/ipam/internal/recordtable"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
@@ -151,6 +153,10 @@ type IPAM struct {
 	clients *dhcpclients.Table // the DHCP clients of names
 	pins    *pins.Table        // the addresses of `weft address pin`
 
+	static     *recordtable.Table[[]netipx.IPRange] // the ranges of `weft address static`, by link
+	displaced  *recordtable.Table[displacement]
+	chosenMACs *recordtable.Table[chosenMAC]
+
 	slotClientIDs slotClientIDs
 
 	engineSendsNames atomic.Bool // the engine has sent a container's name
@@ -213,6 +219,9 @@ func New(c Config) (*IPAM, error) {
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.leaseTables)
 	i.pins = pins.New(c.Store, i.dhcp.SameLink)
 	i.clients = dhcpclients.New(c.Store, c.Log, i.clock)
+	i.static = recordtable.New[[]netipx.IPRange](c.Store, staticKeys, i.clock)
+	i.displaced = recordtable.New[displacement](c.Store, displacedKeys, i.clock)
+	i.chosenMACs = recordtable.New[chosenMAC](c.Store, chosenMACKeys, i.clock)
 	i.rebooted = c.Rebooted
 	i.dhcp.Rebooted = c.Rebooted
 	i.stocks = &stock.Host{

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/netip"
 
+	"go4.org/netipx"
+
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/disk"
@@ -14,6 +16,7 @@ import (
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/internal/keptnames"
 	"github.com/weftnet/weft/ipam/internal/pins"
+	"github.com/weftnet/weft/ipam/internal/recordtable"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/space"
@@ -28,7 +31,8 @@ func Readable(ctx context.Context, s disk.Store) error {
 				return err
 			}
 		}
-		return cmp.Or(disk.Check(r), leases.Check(r), divided.Check(r), stock.Check(r), keptnames.Check(r), dhcpclients.Check(r), pins.Check(r))
+		return cmp.Or(disk.Check(r), leases.Check(r), divided.Check(r), stock.Check(r), keptnames.Check(r), dhcpclients.Check(r), pins.Check(r),
+			recordtable.Check[[]netipx.IPRange](staticKeys, r), recordtable.Check[displacement](displacedKeys, r), recordtable.Check[chosenMAC](chosenMACKeys, r))
 	})
 }
 
@@ -57,6 +61,9 @@ func (i *IPAM) Load(ctx context.Context) error {
 		return err
 	}
 	if err := cmp.Or(i.divided.Load(ctx), i.stocks.Load(ctx), i.kept.Load(ctx), i.clients.Load(ctx), i.pins.Load(ctx)); err != nil {
+		return err
+	}
+	if err := cmp.Or(i.static.Load(ctx), i.displaced.Load(ctx), i.chosenMACs.Load(ctx)); err != nil {
 		return err
 	}
 	pools := map[space.Pool]*pool{}

@@ -38,7 +38,7 @@ func (i *IPAM) commandPin(ctx context.Context, o Order) (string, error) {
 	lease, leased := p.leases.Last(o.Address)
 	p.mu.Unlock()
 	switch {
-	case p.DHCP() == "":
+	case p.DHCP() == "", !leased && i.declaredStatic(ctx, p, o.Address):
 		mac, _ := net.ParseMAC(o.MAC) // a container on an ipvlan network has none
 		copy(pin.MAC[:], mac)
 	case !leased && !exists:

@@ -21,6 +21,9 @@ const (
 	// stopTime is how long before this process ends the engine may have begun to stop
 	// containers (its shutdown-timeout is 15 s).
 	stopTime = 20 * time.Second
+	// slowStopTime replaces stopTime for leases that a name or a pin keeps. The engine also waits for a container with a
+	// longer --stop-timeout, until systemd ends it after 90 s.
+	slowStopTime = 2 * time.Minute
 )
 
 // saveShutdownReleases records the addresses released just before this process ends. If the engine is stopping too, it
@@ -28,17 +31,9 @@ const (
 func (i *IPAM) saveShutdownReleases(ctx context.Context) error {
 	rec := shutdownRecord{Version: store.RecordVersion, Pools: map[string]map[netip.Addr]string{}}
 	for _, p := range i.poolsWhere(every) {
-		p.mu.Lock()
-		if len(p.leases.All()) == 0 {
-			for _, b := range p.Returned(i.now().Add(-stopTime)) {
-				id := p.String()
-				if rec.Pools[id] == nil {
-					rec.Pools[id] = map[netip.Addr]string{}
-				}
-				rec.Pools[id][b.Address] = b.Key
-			}
+		if released := p.releasedAtShutdown(i.now()); len(released) > 0 {
+			rec.Pools[p.String()] = released
 		}
-		p.mu.Unlock()
 	}
 	if len(rec.Pools) == 0 {
 		return nil
@@ -49,6 +44,26 @@ func (i *IPAM) saveShutdownReleases(ctx context.Context) error {
 	}
 	_, err = i.store.Write(ctx, store.Batch{Set: []store.Record{{Key: shutdownKey, Value: v}}})
 	return err
+}
+
+// releasedAtShutdown returns a pool's part of the shutdownRecord.
+func (p *pool) releasedAtShutdown(now time.Time) map[netip.Addr]string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	released := map[netip.Addr]string{}
+	if p.leases != nil {
+		for _, l := range p.leases.IdleLeases("") {
+			if now.Sub(l.Since) < slowStopTime {
+				released[l.Address] = ""
+			}
+		}
+	}
+	if len(p.leases.All()) == 0 {
+		for _, b := range p.Returned(now.Add(-stopTime)) {
+			released[b.Address] = b.Key
+		}
+	}
+	return released
 }
 
 // loadShutdownReleases reads the record of the addresses released at the last shutdown, and deletes it.

@@ -20,6 +20,12 @@ type Status struct {
 	KeptNames []report.KeptName `json:"keptNames,omitempty"`
 	// Pins has the addresses of `weft address pin`.
 	Pins []report.Pin `json:"pins,omitempty"`
+	// IdleLeases has the addresses that DHCP servers hold for stopped or removed containers.
+	IdleLeases []report.IdleLease `json:"idleLeases,omitempty"`
+	// StaticRanges has the addresses of `weft address static`.
+	StaticRanges []report.StaticRange `json:"staticRanges,omitempty"`
+	// DisplacedNames has the names whose address the user has given to another container.
+	DisplacedNames []report.DisplacedName `json:"displacedNames,omitempty"`
 }
 
 // Status returns the pools in order of space and address.
@@ -29,6 +35,9 @@ func (i *IPAM) Status(ctx context.Context) Status {
 		return cmp.Or(-cmp.Compare(a.Space, b.Space), a.Prefix.Addr().Compare(b.Prefix.Addr()), a.Prefix.Bits()-b.Prefix.Bits())
 	})
 	s := Status{Pools: []report.Pool{}, DHCP: i.dhcp.Total(), Unreleased: i.stocks.Unreleased(), KeptNames: i.keptNamesStatus(), Pins: i.pinsStatus()}
+	s.IdleLeases = i.idleLeasesStatus()
+	s.StaticRanges = i.staticStatus()
+	s.DisplacedNames = i.displacedStatus()
 	for _, p := range pools {
 		var what, remedy string
 		if p.blocks != nil {

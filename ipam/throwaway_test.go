@@ -11,8 +11,7 @@ import (
 
 func TestThrowawayContainersLeaveNoLease(t *testing.T) {
 	l := newDHCPHost(t, nil)
-	l.startContainer("home_assistant", "", firstLeased)
-	l.stopContainers(firstLeased)
+	l.runService("home_assistant", "", firstLeased)
 	for n := range leasedSize {
 		l.startContainer(fmt.Sprint("zen_bell", n), "", secondLeased)
 		l.stopContainers(secondLeased)

@@ -21,6 +21,7 @@ func TestDHCPAddressSurvivesThrowawayContainersAndRenumberedNetwork(t *testing.T
 	first, _, _ := l.pool("", `"dhcp":"lan0"`)
 	second, _, _ := l.pool("", `"dhcp":"lan0"`)
 	l.Must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, first))
+	l.release(second, l.request(second, "", "web")) // a name keeps its lease from its second run on
 	web := l.request(second, "", "web")
 	mac := l.leases().Leases[0].MAC
 	l.release(second, web)

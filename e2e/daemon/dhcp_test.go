@@ -167,7 +167,9 @@ func TestDHCPLeasesAndReleasesAddresses(t *testing.T) {
 		t.Errorf("status: %+v", status)
 	}
 
-	// The lease that is bound to a name is kept; the others are released.
+	// The lease of a name that has returned is kept; the others are released.
+	l.release(id, web)
+	l.want("restarted", l.request(id, "", "web"), web)
 	l.release(id, web)
 	l.release(id, first)
 	granted(t, server, 3)

@@ -93,9 +93,8 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	// If the MAC address has a reservation, the error gives a remedy that works.
 	a = l.request(pool, "", "")
 	_, refusal := endpoint(a, known)
-	l.contains("a MAC address that the server knows", refusal, "MAC address "+known+": the DHCP server on lan0 has 10.77.0.33 for it")
-	l.contains("what to do", refusal, "use --ip 10.77.0.33 on a network created with --subnet 10.77.0.0/24, "+
-		"or from Docker 29 on, run `weft address reserve CONTAINER 10.77.0.33 "+known+"`")
+	l.contains("a MAC address that the server knows", refusal,
+		"use --ip 10.77.0.33, on a network created with --subnet 10.77.0.0/24: the DHCP server on lan0 has 10.77.0.33 for MAC address "+known)
 	l.release(pool, a)
 	a = l.request(pool, "10.77.0.33", "")
 	_, refusal = endpoint(a, "")
@@ -105,6 +104,16 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	id, refusal := endpoint(a, known)
 	l.want("asked for with the MAC address", refusal, "")
 	leasedTo(a, known)
+	gone(id, a)
+	a = l.request(pool, "", "nas")
+	_, refusal = endpoint(a, known)
+	l.contains("a name's first start", refusal, "run `docker start nas`")
+	l.release(pool, a)
+	l.restart()
+	a = l.request(pool, "", "nas")
+	l.want("its second start", a, "10.77.0.33/24")
+	id, refusal = endpoint(a, known)
+	l.want("its second start", refusal, "")
 	gone(id, a)
 	l.contains("reserved", order("address reserve nas 10.77.0.33 "+known), "is reserved for nas")
 	for _, name := range []string{"", "nas"} {

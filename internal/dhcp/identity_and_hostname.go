@@ -30,6 +30,8 @@ type Identity struct {
 	// Gone marks a client whose container has left the LAN. Its MAC address is never the source of a frame, because port
 	// security would count it again.
 	Gone bool `json:"-"`
+	// Idle marks a client whose container is stopped. Its MAC address is the source only if snooping is known to require it.
+	Idle bool `json:"-"`
 }
 
 // DUID returns the DUID of a host with this UUID (RFC 6355).

@@ -39,6 +39,9 @@ func (x *exchange) chooseSenders(s Identity) []sender {
 	if snooping, _ := x.client.snoops(x.link); snooping {
 		return []sender{fromClient, fromLink}
 	}
+	if s.Idle {
+		return []sender{fromLink}
+	}
 	return []sender{fromLink, fromClient}
 }
 

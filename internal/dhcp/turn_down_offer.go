@@ -24,6 +24,11 @@ func (c *Client) TurnDown(ctx context.Context, link string, s Identity, offer Le
 	if err := c.Release(ctx, link, s, offer); err != nil {
 		return err
 	}
+	return c.AwaitRelease(ctx)
+}
+
+// AwaitRelease waits until a server can give an IPv4 address that was just released to another client.
+func (*Client) AwaitRelease(ctx context.Context) error {
 	if !supervise.Sleep(ctx, offerOver) {
 		return ctx.Err()
 	}

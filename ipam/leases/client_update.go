@@ -40,9 +40,19 @@ func (b *Book) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Leas
 			"and before Docker 29 with --subnet %s --ipam-opt reserve.CONTAINER=%s and the container with --ip %s, too",
 			what, link, has, a, b.subnet, has, has)
 	}
-	return got, fmt.Errorf("%s: the DHCP server on %s has %s for it, and the engine sent the MAC address only after %s was leased; "+
-		"use --ip %s on a network created with --subnet %s, or from Docker 29 on, run `weft address reserve CONTAINER %s %s`",
-		what, link, has, a, has, b.subnet, has, net.HardwareAddr(s.MAC[:]))
+	return got, &OtherAddressError{Link: link, MAC: s.MAC, Leased: a, Offered: has}
+}
+
+// OtherAddressError says that a server refuses a leased address to the endpoint's MAC address, and offers another.
+type OtherAddressError struct {
+	Link            string
+	MAC             [6]byte
+	Leased, Offered netip.Addr
+}
+
+func (e *OtherAddressError) Error() string {
+	return fmt.Sprintf("the DHCP server on %s has %s for MAC address %s, which Docker sent only after %s was leased",
+		e.Link, e.Offered, net.HardwareAddr(e.MAC[:]), e.Leased)
 }
 
 // noteReleased notes that the lease of an address was released at the server. It takes the pool's lock.

@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/internal/dhcprules"
 )
 
 // LookAround is the former name of [Host.CheckResume].
@@ -31,4 +32,24 @@ func (h *Host) Survey(ctx context.Context, link string, client dhcp.Identity, gi
 // Deprecated: Use DiscoverSubnet6.
 func (h *Host) Survey6(ctx context.Context, link string, client dhcp.Identity, host []netip.Prefix) (netip.Prefix, error) {
 	return h.DiscoverSubnet6(ctx, link, client, host)
+}
+
+// Reuse calls [Book.UseIdle] with an unexpired lease that suits the client with a key, or returns nil. want is the
+// address that it must have, or zero. available reports whether the client with a key may have an address.
+//
+// Deprecated: Use UseIdle.
+func (b *Book) Reuse(key string, want netip.Addr, available func(key string, a netip.Addr) bool, silence error) *Lease {
+	records := dhcprules.Records{FallbackRefuses: true}
+	for _, idle := range b.IdleLeases("") {
+		if available(idle.Key, idle.Address) {
+			records.Idle = append(records.Idle, idle.IdleLease)
+		}
+	}
+	idle, ok := dhcprules.ReusableLease(dhcprules.Request{Client: key, Numbered: NameOf(key) == "", IP: want}, records)
+	if !ok {
+		return nil
+	}
+	l := b.UseIdle(key, idle.Address, silence)
+	l.Explicit = want.IsValid()
+	return l
 }

@@ -6,6 +6,6 @@
 // one pool, and the [Pool] says which leases are in use. The pool's lock guards the table. It is not held during a
 // request to a server or while a lease is written.
 //
-// Entry points: [New], [Host.Book], [Book.Acquire], [Book.Reuse], [Host.Next], [Host.ExtendDue],
+// Entry points: [New], [Host.Book], [Book.Acquire], [Book.UseIdle], [Host.Next], [Host.ExtendDue],
 // [Host.CheckResume].
 package leases

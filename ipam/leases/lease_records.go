@@ -43,6 +43,12 @@ type Lease struct {
 	Explicit bool
 	// SameAddress means that the server has answered the address request with the address that this client had before.
 	SameAddress bool
+	// OwnMAC is set if the client has asked with the --mac-address of its name's last container. An endpoint without
+	// that flag gets this MAC address instead.
+	OwnMAC [6]byte
+	// FirstRun means that the container is the first with its name. Started is when it got the address.
+	FirstRun bool
+	Started  time.Time
 
 	Next     time.Time // when to extend the lease
 	Trouble  string    // why the last extension failed, or ""
@@ -127,7 +133,7 @@ type Book struct {
 	// Fallback has the range of dhcp_fallback, which the server should not assign. It is set before the first call.
 	Fallback space.ID
 	leases   map[netip.Addr]*Lease
-	// retained has the unexpired leases without a container. No address is in both leases and retained.
+	// retained has the leases without a container. No address is in both leases and retained.
 	retained map[netip.Addr]retainedLease
 	// records is locked while retained leases are deleted, because the pool does not mark their addresses as busy. It
 	// is read-locked while a lease is written, and taken before the pool's lock.
@@ -224,6 +230,11 @@ func (l *Lease) resume(now time.Time) {
 func (b *Book) Put(ctx context.Context, l *Lease) error {
 	b.records.RLock()
 	defer b.records.RUnlock()
+	return b.write(ctx, l)
+}
+
+// write writes a lease to disk. b.records is locked.
+func (b *Book) write(ctx context.Context, l *Lease) error {
 	b.Lock()
 	key := b.key + l.Lease.Address.Addr().String()
 	v, err := json.Marshal(l.Record)

@@ -52,9 +52,8 @@ func (b *Book) AcquirePending(ctx context.Context, s dhcp.Identity, a netip.Addr
 	return got, err
 }
 
-// ForgetPendingClient is [Book.ForgetClient] for the client of a pending lease, which may have displaced its own.
-func (b *Book) ForgetPendingClient(ctx context.Context, l *Lease) {
-	b.ForgetClient(ctx, l.Key)
+// ForgetPendingClient forgets the retained lease that a pending lease of the same client has displaced.
+func (b *Book) ForgetPendingClient(_ context.Context, l *Lease) {
 	b.Lock()
 	defer b.Unlock()
 	if l.displaced != nil && l.displaced.Key == l.Key {

@@ -36,7 +36,10 @@ func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, throwa
 	}
 	b.Lock()
 	kept := needed()
-	retain := (kept || l.unconfirmed) && l.usable(b.host.now())
+	now := b.host.now()
+	// A container that has started with an expired lease can do so again, also after a restart of the plugin.
+	heldAtShutdown := l.unconfirmed || l.Loaded && !now.Before(l.Expires())
+	retain := kept && l.usable(now) || heldAtShutdown && l.granted()
 	send := !l.Void && (l.Conflict || throwaway || !kept && !retain)
 	due := !kept || throwaway && l.unconfirmed // without a confirmation, the server may not be there to hear the release
 	b.Unlock()
@@ -50,7 +53,9 @@ func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, throwa
 	b.Lock()
 	delete(b.leases, a)
 	if retain {
-		b.retained[a] = retainedLease{Record: l.Record, releaseDue: due, explicit: l.Explicit}
+		b.retained[a] = retainedLease{
+			Record: l.Record, releaseDue: due, explicit: l.Explicit, released: send, heldAtShutdown: heldAtShutdown, since: now,
+		}
 	}
 	if !l.Asking {
 		b.Unuse(l.Key) // free the client's key, although an old lease of that client may be left on disk
@@ -82,19 +87,21 @@ func (b *Book) StopExtending(l *Lease) {
 }
 
 // end tells the server that a lease is not needed. If the message is lost, the lease expires.
-func (b *Book) end(ctx context.Context, l *Lease) {
+func (b *Book) end(ctx context.Context, l *Lease) { b.host.end(ctx, b.link, l) }
+
+func (h *Host) end(ctx context.Context, link string, l *Lease) {
 	limit := releaseTime
 	if l.Lease.Address.Addr().Is4() {
 		limit = sendTime
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	send := b.host.Release
+	send := h.Release
 	if l.Conflict {
-		send = b.host.Decline
+		send = h.Decline
 	}
-	if err := send(ctx, b.link, l.Station, l.Lease); err != nil {
-		b.host.log.WithField("pool", b.subnet.String()).WithError(err).Infof("releasing %s at the DHCP server failed", l.Lease.Address.Addr())
+	if err := send(ctx, link, l.Station, l.Lease); err != nil {
+		h.log.WithField("pool", l.Lease.Address.Masked().String()).WithError(err).Infof("releasing %s at the DHCP server failed", l.Lease.Address.Addr())
 	}
 }
 

@@ -132,22 +132,41 @@ func (b *Book) anyDue(now time.Time) bool {
 	return false
 }
 
+// acquireRefused requests the address of a refused lease as a new lease. If that fails too, it returns the refusal.
+func (b *Book) acquireRefused(ctx context.Context, client dhcp.Identity, had dhcp.Lease, refusal error) (dhcp.Lease, error) {
+	got, err := b.host.AcquireAfter(ctx, b.link, client, had.Address.Addr(), b.subnet, func(offer dhcp.Lease) error {
+		if !sameServer(had, offer) {
+			return dhcp.ErrNoOffer
+		}
+		return nil
+	})
+	if err != nil {
+		return got, refusal
+	}
+	return got, nil
+}
+
 // extend extends a lease. If the lease has expired, was refused or was forgotten, it requests the same address as a new
 // lease. As long as the server that granted a lease replies, no other server can replace it before T2 (RFC 2131,
 // 4.4.5), because anybody on the LAN may reply.
 func (b *Book) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 	b.Lock()
 	had, client, again := l.Lease, l.Station, l.forgotten || l.refused
+	unconfirmed := l.unconfirmed
 	b.Unlock()
 	age := b.host.now().Sub(had.Granted)
 	var silence error
 	anyServer := age >= had.Rebind
 	if age < had.Valid && !again {
 		got, err := b.host.Extend(ctx, b.link, client, had)
-		if !errors.Is(err, dhcp.ErrSilent) {
+		switch {
+		case errors.Is(err, dhcp.ErrSilent):
+			silence, anyServer = err, true // accept any server's offer, since dnsmasq also stays silent about a lease that it has lost
+		case errors.Is(err, dhcp.ErrRefused) && unconfirmed: // weft may have released the lease when the container stopped
+			return b.acquireRefused(ctx, client, had, err)
+		default:
 			return got, err
 		}
-		silence, anyServer = err, true // accept any server's offer, since dnsmasq also stays silent about a lease that it has lost
 	}
 	got, err := b.host.AcquireAfter(ctx, b.link, client, had.Address.Addr(), b.subnet, func(offer dhcp.Lease) error {
 		if anyServer || sameServer(had, offer) {

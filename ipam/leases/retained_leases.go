@@ -21,18 +21,25 @@ const (
 	confirmPause = 10 * time.Second
 )
 
-// retainedLease is an unexpired lease without a container.
+// retainedLease is a lease without a container.
 type retainedLease struct {
 	Record
 	// releaseDue means that the lease is not kept for a container name. The lease is released once a server replies.
 	releaseDue bool
 	explicit   bool // see [Lease.Explicit]
+	released   bool // this process has sent a release
+	// heldAtShutdown means that the container ran when the host went down. Such a lease is retained even if it has expired.
+	heldAtShutdown bool
+	since          time.Time // see [Idle.Since]
 }
 
-// usable reports whether a lease is still this host's: the server granted it, has not taken it back, and it has not expired.
-func (l *Lease) usable(now time.Time) bool {
-	return l.acknowledged && !l.Void && !l.Conflict && !l.forgotten && !l.withdrawn() && now.Before(l.Expires())
+// granted reports whether the server has granted a lease, and not taken it back. It may have expired.
+func (l *Lease) granted() bool {
+	return l.acknowledged && !l.Void && !l.Conflict && !l.forgotten && !l.withdrawn()
 }
+
+// usable reports whether a lease is granted, and has not expired.
+func (l *Lease) usable(now time.Time) bool { return l.granted() && now.Before(l.Expires()) }
 
 // withdraw notes that the server has refused a lease, or that it was released. The mark is a renewal time (T1) of zero,
 // which no granted lease has. It is stored with the lease, and every release of weft treats such a lease as due at
@@ -50,6 +57,15 @@ func (b *Book) Retain(l *Lease) bool {
 		return false
 	}
 	b.retained[l.Lease.Address.Addr()] = retainedLease{Record: l.Record}
+	return true
+}
+
+// RetainFromShutdown is like [Book.Retain] for a lease whose container the engine stopped when it shut down.
+func (b *Book) RetainFromShutdown(l *Lease) bool {
+	if !l.granted() {
+		return false
+	}
+	b.retained[l.Lease.Address.Addr()] = retainedLease{Record: l.Record, heldAtShutdown: true}
 	return true
 }
 
@@ -85,32 +101,6 @@ func (b *Book) Inherit(r Record) {
 	}
 }
 
-// Reuse turns a retained lease into one that is in use, and returns it, or nil if there is none. want is the address
-// that it must have, or zero. A client without a name may get the lease of another such client, and then has that
-// client's key; but a lease that was requested with --ip goes only to a request for its address. available reports
-// whether the client with a key may have an address. silence is why no server was reached.
-func (b *Book) Reuse(key string, want netip.Addr, available func(key string, a netip.Addr) bool, silence error) *Lease {
-	now := b.host.now()
-	var best Record
-	for a, r := range b.retained {
-		numbered := NameOf(key) == "" && NameOf(r.Key) == ""
-		switch {
-		case r.Key != key && !numbered, want.IsValid() && a != want:
-		case numbered && r.explicit && !want.IsValid():
-		case b.InUse(r.Key), !now.Before(r.expires()), !b.host.mayReuse(r.Record), !available(r.Key, a):
-		case best.Key == "", r.Key == key, best.Key != key && a.Less(best.Lease.Address.Addr()):
-			best = r.Record
-		}
-	}
-	if best.Key == "" {
-		return nil
-	}
-	l := &Lease{Record: best, Next: now.Add(confirmPause), Trouble: "not confirmed yet: " + silence.Error(), acknowledged: true, unconfirmed: true}
-	l.Explicit = want.IsValid()
-	b.Add(l)
-	return l
-}
-
 // ForgetClient deletes the retained lease of a client, because a server has replied to that client.
 func (b *Book) ForgetClient(ctx context.Context, key string) {
 	b.forget(ctx, func(r retainedLease) bool { return r.Key == key })
@@ -120,7 +110,7 @@ func (b *Book) ForgetClient(ctx context.Context, key string) {
 func (b *Book) ForgetAddress(ctx context.Context, a netip.Addr) {
 	for _, other := range b.host.books() {
 		if other.Beside(b) {
-			other.forget(ctx, func(r retainedLease) bool { return r.Lease.Address.Addr() == a })
+			other.ForgetIdle(ctx, a)
 		}
 	}
 }
@@ -141,7 +131,10 @@ func (b *Book) pruneRetained(ctx context.Context) {
 		}
 	}
 	b.Unlock()
-	b.forget(ctx, func(r retainedLease) bool { return !r.expires().After(limit) })
+	b.forget(ctx, func(r retainedLease) bool {
+		awaitsStart := r.heldAtShutdown && !b.serverHasAnswered()
+		return !r.expires().After(limit) && !awaitsStart
+	})
 }
 
 // forget deletes the matching retained leases, without telling the server.

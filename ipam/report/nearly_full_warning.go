@@ -52,8 +52,20 @@ func size(p pool) *big.Int {
 
 // unleased returns the number of containers with an address of the fallback range.
 func unleased(p pool) int {
-	if p.DHCP() == "" || !p.Options.FallbackIn(p.Prefix).IsValid() {
+	fallback := p.Options.FallbackRange(p.Prefix)
+	if p.DHCP() == "" || !fallback.IsValid() {
 		return 0
 	}
-	return max(0, int(p.Len())-len(p.leases.All())-len(p.Gateways()))
+	n := int(p.Within(fallback.From(), fallback.To()))
+	for _, l := range p.leases.All() {
+		if fallback.Contains(l.Lease.Address.Addr()) {
+			n--
+		}
+	}
+	for _, gateway := range p.Gateways() {
+		if fallback.Contains(gateway) {
+			n--
+		}
+	}
+	return max(0, n)
 }

@@ -101,6 +101,28 @@ type Pin struct {
 	Manual  bool       `json:"manual,omitempty"` // the user had chosen the address before
 }
 
+// IdleLease is an unexpired lease of a container that is stopped or removed.
+type IdleLease struct {
+	Name    string     `json:"name"`
+	Address netip.Addr `json:"address"`
+	Pool    string     `json:"pool"`
+	Link    string     `json:"link"`
+	Expires time.Time  `json:"expires"`
+}
+
+// StaticRange has addresses that the DHCP server of a link does not assign.
+type StaticRange struct {
+	Link  string `json:"link"`
+	Range string `json:"range"` // FIRST-LAST, or one address
+}
+
+// DisplacedName is a name whose address has become the fixed address of another, and that has not started since.
+type DisplacedName struct {
+	Name    string     `json:"name"`
+	Address netip.Addr `json:"address"`
+	By      string     `json:"by"`
+}
+
 // NoName stands for the unknown name of a container that requested an address with --ip.
 const NoName = "--ip"
 

@@ -30,10 +30,12 @@ func (t *Table) Choose(ctx context.Context, q Request) Client {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var gone []string
-	if t.names[q.Name] == nil && len(t.names) >= maxNames {
+	isNew := t.names[q.Name] == nil
+	if isNew && len(t.names) >= maxNames {
 		gone = append(gone, t.oldestLocked())
 	}
 	r := t.recordLocked(q.Name)
+	r.firstRun = r.firstRun || isNew
 	before := r.choose(q, func(origin string) bool { return t.handedOverLocked(q.Name, origin) })
 	before.Addresses = slices.Clone(before.Addresses)
 	before.Retained = slices.Clone(before.Retained)

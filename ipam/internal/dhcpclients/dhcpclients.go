@@ -64,7 +64,8 @@ type record struct {
 	Clients []*Client
 	Changed time.Time
 
-	saved []byte // the record as it is on disk, or nil
+	saved    []byte // the record as it is on disk, or nil
+	firstRun bool   // see [Table.FirstRun]
 }
 
 // attachedTo returns the client that the network of a space uses, or nil. r may be nil.
@@ -197,7 +198,7 @@ func (t *Table) ForgetHostClients(ctx context.Context, name string, selected fun
 }
 
 // Leased notes that a container has leased an address; name is "" if it is unknown. Other clients on the link lose
-// their retained lease of the address. They also stop requesting it, unless the container is a throwaway one.
+// their retained lease of the address. They also stop requesting it, unless the container may never return.
 func (t *Table) Leased(ctx context.Context, k space.Pool, name string, a netip.Addr) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -210,7 +211,7 @@ func (t *Table) Leased(ctx context.Context, k space.Pool, name string, a netip.A
 			}
 			had := len(c.Retained) + len(c.Addresses)
 			c.Retained = slices.DeleteFunc(c.Retained, func(l leases.Record) bool { return l.Lease.Address.Addr() == a })
-			if !throwaway.Name(name) {
+			if !throwaway.Name(name) && !t.firstRunLocked(name) {
 				c.Addresses = slices.DeleteFunc(c.Addresses, func(o netip.Addr) bool { return o == a })
 			}
 			if len(c.Retained)+len(c.Addresses) < had {

@@ -201,6 +201,9 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 		addresses := p.ipam.Status(ctx)
 		doc.Pools, doc.DHCP, doc.Unreleased = addresses.Pools, addresses.DHCP, addresses.Unreleased
 		doc.KeptNames = addresses.KeptNames
+		doc.IdleLeases = addresses.IdleLeases
+		doc.StaticRanges = addresses.StaticRanges
+		doc.DisplacedNames = addresses.DisplacedNames
 		doc.Pins = addresses.Pins
 		doc.Cluster = p.cluster.Status()
 		doc.Refused, doc.RefusedTotal = p.egress.Refused()

@@ -37,6 +37,7 @@ var (
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
 		"pooluser/", "router/",
 		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
+		"ipam/dhcp-static/", "ipam/dhcp-mac/", "ipam/dhcp-displaced/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
 	backupBootPrefixes = []string{record.EndpointPrefix, "parts/", "services/"}
 )

@@ -19,7 +19,7 @@ var checks = []func(Facts) []health.Finding{
 	checkMissingIPv6Leases,
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
-	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers,
+	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers, checkDisplacedContainers,
 	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads, checkMACFilters, checkNewRouters,
 	checkNetworkManagers, checkForeignAddresses,
 	checkDisabledSwarmPlugin, checkSwarmSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,

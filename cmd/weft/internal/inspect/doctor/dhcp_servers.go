@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -81,7 +82,7 @@ func checkDHCPServers(f Facts) (list []health.Finding) {
 		for link, servers := range p.Servers {
 			switch len(servers) {
 			case 0:
-				list = append(list, health.DHCPUnavailable.Of("interface "+link, ""))
+				list = append(list, silentServerFinding(p, link))
 			case 1:
 			default:
 				var addresses []string
@@ -93,4 +94,25 @@ func checkDHCPServers(f Facts) (list []health.Finding) {
 		}
 	}
 	return list
+}
+
+// silentServerFinding reports that no DHCP server answers on a link. It names the idle leases there, because a server
+// without a free address is silent too.
+func silentServerFinding(p Plugin, link string) health.Finding {
+	const mostNames = 20
+	finding := health.DHCPUnavailable.Of("interface "+link, "")
+	var names []string
+	for _, l := range p.IdleLeases {
+		if l.Address.Is4() && presentLink(p.Host, l.Link, l.Pool) == link {
+			names = append(names, l.Name)
+		}
+	}
+	if len(names) == 0 {
+		return finding
+	}
+	finding.Detail = "it may be full; stopped or removed containers have leases: " + strings.Join(names[:min(len(names), mostNames)], ", ")
+	if len(names) > mostNames {
+		finding.Detail += fmt.Sprintf(" and %d more", len(names)-mostNames)
+	}
+	return finding.Doing("if it is full, run `weft address release --removed`; else %s", finding.Do)
 }

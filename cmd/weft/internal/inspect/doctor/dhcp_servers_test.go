@@ -2,9 +2,12 @@ package doctor
 
 import (
 	"encoding/json"
+	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/ipam/report"
 )
 
 func TestDHCPServersAreSoughtOnRenamedParent(t *testing.T) {
@@ -17,5 +20,15 @@ func TestDHCPServersAreSoughtOnRenamedParent(t *testing.T) {
 		if got := presentLink(h, "eth0", pool); got != want {
 			t.Errorf("pool %s: %s, want %s", pool, got, want)
 		}
+	}
+}
+
+func TestSilentServerFindingNamesIdleLeasesOfItsLink(t *testing.T) {
+	var p Plugin
+	a := netip.MustParseAddr("192.168.1.53")
+	p.IdleLeases = []report.IdleLease{{Name: "job-1", Address: a, Link: "eth0"}, {Name: "cam", Address: a, Link: "eth1"}}
+	got := silentServerFinding(p, "eth0")
+	if !strings.HasSuffix(got.Detail, ": job-1") || !strings.Contains(got.Do, "weft address release --removed") {
+		t.Errorf("%+v", got)
 	}
 }

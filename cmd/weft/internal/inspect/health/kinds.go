@@ -83,6 +83,7 @@ const (
 	ProjectNamesLost  Code = "project-names-lost"
 	ContainerRenamed  Code = "container-renamed"
 	StartFailed       Code = "start-failed"
+	AddressDisplaced  Code = "address-displaced"
 	AddressLost       Code = "address-lost"
 	AddressUnpinned   Code = "address-unpinned"
 	ARPUnannounced    Code = "arp-unannounced"
@@ -559,6 +560,11 @@ var kinds = map[Code]Kind{
 		Severity: Warning, Title: "containers can lose their LAN addresses",
 		Follows: "they may get other addresses at a restart or reboot, because Docker before 29 does not tell weft which container starts",
 		Do:      "weft address pin CONTAINER",
+	},
+	AddressDisplaced: {
+		Severity: Warning, Title: "a stopped container's address was given to another container",
+		Follows: "it gets another address at its next start",
+		Do:      "start it, or remove it",
 	},
 	AddressLost: {
 		Severity: Error, Title: "a container's address belongs to another host",

@@ -2,6 +2,7 @@ package hoststatus
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -67,6 +68,25 @@ func (d Host) Only(filters []string) (Host, error) {
 		return !networks[k.Network] || !is("container", k.Container, "")
 	})
 	d.Pins = slices.DeleteFunc(slices.Clone(d.Pins), func(p report.Pin) bool { return !subnets[subnet{space.TenantOf(p.Space), p.Pool}] })
+	d.keepDHCPRecordsOfPools()
 	d.KeptNames = slices.DeleteFunc(slices.Clone(d.KeptNames), func(n report.KeptName) bool { return !subnets[subnet{space.TenantOf(n.Space), n.Pool}] })
 	return d, nil
+}
+
+// keepDHCPRecordsOfPools drops the idle leases, static ranges and displaced names that concern none of the pools.
+func (d *Host) keepDHCPRecordsOfPools() {
+	links := map[string]bool{}
+	var subnets []netip.Prefix
+	for _, p := range d.Pools {
+		if subnet, err := netip.ParsePrefix(p.Pool); err == nil && p.DHCP != nil {
+			links[p.DHCP.Link] = true
+			subnets = append(subnets, subnet)
+		}
+	}
+	outside := func(a netip.Addr) bool {
+		return !slices.ContainsFunc(subnets, func(subnet netip.Prefix) bool { return subnet.Contains(a) })
+	}
+	d.IdleLeases = slices.DeleteFunc(slices.Clone(d.IdleLeases), func(l report.IdleLease) bool { return outside(l.Address) })
+	d.StaticRanges = slices.DeleteFunc(slices.Clone(d.StaticRanges), func(r report.StaticRange) bool { return !links[r.Link] })
+	d.DisplacedNames = slices.DeleteFunc(slices.Clone(d.DisplacedNames), func(n report.DisplacedName) bool { return outside(n.Address) })
 }

@@ -48,6 +48,12 @@ type Host struct {
 	Pools []report.Pool `json:"pools"`
 	// KeptNames lists the name-to-address bindings that are remembered from removed networks.
 	KeptNames []report.KeptName `json:"keptNames,omitempty"`
+	// IdleLeases lists the addresses that DHCP servers hold for stopped or removed containers.
+	IdleLeases []report.IdleLease `json:"idleLeases,omitempty"`
+	// StaticRanges lists the addresses of `weft address static`.
+	StaticRanges []report.StaticRange `json:"staticRanges,omitempty"`
+	// DisplacedNames lists the names whose address the user has given to another container.
+	DisplacedNames []report.DisplacedName `json:"displacedNames,omitempty"`
 	// Pins has the addresses of `weft address pin`.
 	Pins []report.Pin `json:"pins,omitempty"`
 	// Unreleased says which removed networks an address server still has, and why.

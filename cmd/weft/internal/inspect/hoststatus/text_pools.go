@@ -44,6 +44,9 @@ func (d Host) pools() [][]string {
 				n+1, p.Pool, p.SubPool, strings.Join(p.MoreSubPools, ", "))})
 		}
 	}
+	for _, r := range d.StaticRanges {
+		lines = append(lines, []string{fmt.Sprintf("%s on %s is static: --ip and reservations get it without DHCP", r.Range, r.Link)})
+	}
 	for _, p := range d.Pools {
 		if p.Blocks == nil {
 			continue

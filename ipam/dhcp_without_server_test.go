@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/options"
 )
 
@@ -110,6 +111,7 @@ func TestLeaseIsReusedAfterPowerCut(t *testing.T) {
 			l.startContainer(c.first, "", firstLeased)
 			l.startContainer(c.second, "", secondLeased)
 			if c.cleanShutdown {
+				l.after(dhcprules.BriefRun)
 				l.stopContainers(firstLeased, secondLeased)
 			}
 			o := l.reboot(c.downtime, c.err)
@@ -143,7 +145,6 @@ func TestEndedLeaseIsNotReused(t *testing.T) {
 		container string
 		end       func(l *dhcpHost)
 	}{
-		"expired":  {"a", func(l *dhcpHost) { l.after(time.Hour) }},
 		"released": {"", func(l *dhcpHost) { l.stopContainers(firstLeased) }},
 		"expired while stopped": {"a", func(l *dhcpHost) {
 			l.stopContainers(firstLeased)
@@ -286,8 +287,7 @@ func TestReusedLeaseTakesEndpointOptions(t *testing.T) {
 // The leases of containers that never return do not pile up.
 func TestExpiredRetainedLeasesAreDeleted(t *testing.T) {
 	l := newDHCPHost(t, nil)
-	l.startContainer("a", "", firstLeased)
-	l.stopContainers(firstLeased)
+	l.runService("a", "", firstLeased)
 	l.after(40 * time.Minute)
 	l.startContainer("b", "", secondLeased)
 	l.after(25 * time.Minute)
@@ -347,4 +347,90 @@ func TestReservedAddressStartsWithoutServerOrLease(t *testing.T) {
 			t.Errorf("with a server, which has %v: %+v", l.server.leases, s)
 		}
 	}
+}
+
+// shutDown stops containers and the IPAM as the engine does at a shutdown, where it waits a minute for another container.
+func (l *dhcpHost) shutDown(addresses ...string) {
+	l.tb.Helper()
+	l.stopContainers(addresses...)
+	l.after(time.Minute)
+	if err := l.saveShutdownReleases(l.tb.Context()); err != nil {
+		l.tb.Fatal(err)
+	}
+}
+
+func TestContainerStartsAfterPowerCutThatOutlastsLease(t *testing.T) {
+	fallback := map[string]string{"dhcp_fallback": "10.77.0.241-244"}
+	for name, c := range map[string]struct {
+		container, ip         string
+		options               map[string]string
+		pinned, cleanShutdown bool
+	}{
+		"name":              {container: "a"},
+		"no name":           {},
+		"--ip":              {container: "a", ip: firstLeased, options: fallback},
+		"pin":               {ip: firstLeased, pinned: true},
+		"shutdown":          {container: "a", cleanShutdown: true},
+		"shutdown with pin": {ip: firstLeased, pinned: true, cleanShutdown: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newDHCPHost(t, c.options)
+			l.startContainer(c.container, c.ip, firstLeased)
+			mac := l.macAt(firstLeased)
+			if c.pinned {
+				l.orderPin("pin", firstLeased)
+			}
+			var o *outage
+			for range 2 {
+				if c.cleanShutdown {
+					l.shutDown(firstLeased)
+				}
+				o = l.reboot(48*time.Hour, dhcp.ErrSilent)
+				l.stopContainers(firstLeased)
+				l.startContainer(c.container, c.ip, firstLeased)
+			}
+			o.err = nil
+			l.after(10 * time.Second)
+			l.run()
+			l.wantAtServer(firstLeased)
+			if got := l.macAt(firstLeased); got != mac {
+				t.Errorf("the MAC address was %x, and is %x", mac, got)
+			}
+		})
+	}
+}
+
+func TestExplicitFallbackOverridesExpiredLease(t *testing.T) {
+	for fallback, want := range map[string]string{"10.77.0.241-244": "10.77.0.241", "refuse": noServer} {
+		l := newDHCPHost(t, map[string]string{"dhcp_fallback": fallback})
+		l.startContainer("a", "", firstLeased)
+		l.reboot(2*time.Hour, dhcp.ErrSilent)
+		l.stopContainers(firstLeased)
+		l.startContainer("a", "", want)
+	}
+}
+
+// A server that has answered since the boot, and is silent now, may be full.
+func TestExpiredLeaseIsNotReusedOnceServerHasAnswered(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.startContainer("a", "", firstLeased)
+	l.startContainer("b", "", secondLeased)
+	o := l.reboot(2*time.Hour, nil)
+	l.stopContainers(firstLeased, secondLeased)
+	l.startContainer("b", "", secondLeased)
+	o.err = dhcp.ErrSilent
+	l.startContainer("a", "", noServer)
+}
+
+// The server refuses to extend the lease that the container released at its first stop.
+func TestReleasedLeaseIsRequestedAnewAfterStartWithoutServer(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.startContainer("a", "", firstLeased)
+	l.shutDown(firstLeased)
+	o := l.reboot(time.Minute, dhcp.ErrSilent)
+	l.startContainer("a", "", firstLeased)
+	o.err = nil
+	l.after(10 * time.Second)
+	l.run()
+	l.wantAtServer(firstLeased)
 }

@@ -1,0 +1,91 @@
+package ipam
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"net"
+	"slices"
+
+	"github.com/weftnet/weft/ipam/leases"
+)
+
+// The engine sends --mac-address only after the address is leased, but a server may have another address for it. So a
+// name asks with the MAC address that its last container had. CreateEndpoint corrects that before any container has it.
+
+// chosenMACKeys starts the key of a chosenMAC. The client's own MAC address follows, which tells a name's clients apart.
+const chosenMACKeys = "ipam/dhcp-mac/"
+
+// chosenMAC is the --mac-address of a name's last container.
+type chosenMAC struct {
+	Name string
+	MAC  [6]byte
+}
+
+func macText(mac [6]byte) string { return net.HardwareAddr(mac[:]).String() }
+
+// remembersMAC reports whether the client with a key may ask with the MAC address of its last container.
+func (i *IPAM) remembersMAC(p *pool, key string) bool {
+	return leases.NameOf(key) != "" && p.Prefix.Addr().Is4() && i.onlyOwnDriver(p)
+}
+
+// useChosenMAC gives a request's client the MAC address of its last container, unless that may be another's now.
+func (i *IPAM) useChosenMAC(ctx context.Context, q *leaseRequest) {
+	if !i.remembersMAC(q.pool, q.record.Key) {
+		return
+	}
+	own := q.record.Station.MAC
+	mac := i.chosenMACs.Get(macText(own)).MAC
+	// The server knows an idle lease by its MAC address, also one of an earlier release or of an ended reservation.
+	if idle, ok := q.pool.retainedLeases()[q.record.Key]; ok && bytes.Equal(idle.Station.DUID, q.record.Station.DUID) {
+		if reservation := q.pool.reservationOf(q.record.Key); reservation.MAC == [6]byte{} {
+			mac = cmp.Or(mac, idle.Station.MAC)
+		}
+	}
+	if mac == [6]byte{} || mac == own || i.macInUse(q.pool, mac) {
+		return
+	}
+	if q.avoid.IsValid() { // the device that answered the probe may have taken the MAC address over too
+		i.forgetChosenMACs(ctx, func(key string, _ chosenMAC) bool { return key == macText(own) })
+		return
+	}
+	q.ownMAC = own
+	q.record.Station.MAC = mac
+}
+
+// macInUse reports whether a running container on a pool's LAN has a lease for a MAC address.
+func (i *IPAM) macInUse(p *pool, mac [6]byte) bool {
+	return slices.ContainsFunc(i.poolsBeside(p), func(other *pool) bool {
+		other.mu.Lock()
+		defer other.mu.Unlock()
+		return slices.ContainsFunc(other.leases.All(), func(l *leases.Lease) bool { return l.Station.MAC == mac })
+	})
+}
+
+// noteChosenMAC records the MAC address of a new endpoint for the client with a key, whose own MAC address is own. The
+// idle leases of other clients with that MAC address end, because a server may take them for the same.
+func (i *IPAM) noteChosenMAC(ctx context.Context, p *pool, key string, own, mac [6]byte) {
+	if mac == own {
+		i.forgetChosenMACs(ctx, func(client string, _ chosenMAC) bool { return client == macText(own) })
+		return
+	}
+	for _, l := range i.idleLeasesBeside(ctx, p, key) {
+		if l.Station.MAC == mac && l.Releasable && !i.isFixed(l) {
+			i.endIdle(ctx, l)
+		}
+	}
+	chosen := chosenMAC{Name: leases.NameOf(key), MAC: mac}
+	i.forgetChosenMACs(ctx, func(_ string, other chosenMAC) bool { return other.MAC == mac && other.Name != chosen.Name })
+	if !i.remembersMAC(p, key) || i.chosenMACs.Get(macText(own)) == chosen {
+		return
+	}
+	if err := i.chosenMACs.Put(ctx, macText(own), chosen); err != nil {
+		i.log.WithError(err).Warnf("recording the MAC address of %s failed", chosen.Name)
+	}
+}
+
+func (i *IPAM) forgetChosenMACs(ctx context.Context, match func(client string, chosen chosenMAC) bool) {
+	if err := i.chosenMACs.DeleteFunc(ctx, match); err != nil {
+		i.log.WithError(err).Debug("deleting the record of a MAC address failed")
+	}
+}

@@ -1,0 +1,165 @@
+package ipam
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"reflect"
+	"time"
+
+	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/dhcprules"
+	"github.com/weftnet/weft/ipam/leases"
+)
+
+// ask requests a lease and records it. want is the address to request, or zero. A refusal or silence is an answer, and
+// no error.
+func (i *IPAM) ask(ctx context.Context, q *leaseRequest, want netip.Addr) (netip.Addr, dhcprules.Answer, error) {
+	p := q.pool
+	q.asked = true
+	got, err := p.leases.Acquire(ctx, q.record.Station, want, func(offer dhcp.Lease) error {
+		q.refuse()
+		i.releaseOffer(ctx, q) // release the previous offer, if any
+		if err := i.rejectReservedOffer(ctx, q, offer); err != nil {
+			return err
+		}
+		return i.holdOffer(ctx, q, offer)
+	})
+	if err == nil {
+		err = i.recordLease(ctx, q, got)
+	}
+	answer := answerIn(err)
+	if err == nil {
+		a := got.Address.Addr()
+		p.leases.ForgetClient(ctx, q.record.Key)
+		i.noteLeased(ctx, p, q.addressRequest, q.record.Key, a, q.rules.Fixed().IsValid())
+		return a, answer, nil
+	}
+	if answer == dhcprules.Refused {
+		q.refuse()
+	}
+	i.releaseOffer(ctx, q)
+	if answer == dhcprules.NotAsked {
+		return netip.Addr{}, answer, err
+	}
+	q.failure = err
+	return netip.Addr{}, answer, nil
+}
+
+// refuse notes that the server has refused the lease that is held: there is nothing to release.
+func (q *leaseRequest) refuse() {
+	if q.busy == nil {
+		return
+	}
+	q.pool.mu.Lock()
+	defer q.pool.mu.Unlock()
+	q.held.Void = true
+}
+
+// holdOffer marks an address that the server offers, and records the lease before it is granted. It
+// rejects an address that is known to be taken.
+func (i *IPAM) holdOffer(ctx context.Context, q *leaseRequest, offer dhcp.Lease) error {
+	p, a := q.pool, offer.Address.Addr()
+	for {
+		o := p
+		if in, _ := i.dhcp.Find(a, p.leases.Beside); in != nil { // the lease may belong to another network on the same LAN
+			o = in.Pool.(owner).pool
+		}
+		o.mu.Lock()
+		b := o.busy[a]
+		switch {
+		case p == o && p.closed:
+			p.mu.Unlock()
+			return errPoolGone
+		case b != nil && b.queued:
+			o.mu.Unlock()
+			return fmt.Errorf("address %s of pool %s: offered by the DHCP server, but still being released; try again", a, p.Prefix)
+		case b != nil: // the address was just released, and the server already knows of the release
+			o.mu.Unlock()
+			if err := p.waitWritten(ctx, a, b); err != nil {
+				return err
+			}
+			continue
+		case p != o || p.Taken(a):
+			o.mu.Unlock()
+			return p.leases.Taken(ctx, q.record.Station, offer)
+		case q.want != a && p.pinnedKey(a) != "":
+			p.mu.Unlock()
+			return i.rejectPinnedOffer(ctx, p, q.record.Station, offer)
+		}
+		if q.want != a {
+			if err := p.leases.Again(offer); err != nil {
+				p.mu.Unlock()
+				return err
+			}
+		}
+		l := &leases.Lease{Record: q.record, SameAddress: a == q.lastLeased}
+		l.Took(offer)
+		p.leases.Add(l)
+		q.holdLocked(l, i.now())
+		p.mu.Unlock()
+		return p.leases.Put(ctx, q.held)
+	}
+}
+
+// holdLocked makes a lease the request's, and marks its address as taken and busy. The pool's lock is held.
+func (q *leaseRequest) holdLocked(l *leases.Lease, now time.Time) {
+	p, a := q.pool, l.Lease.Address.Addr()
+	if q.held != nil {
+		q.held.Asking = false
+	}
+	l.Asking = l.Key == q.rules.Client
+	l.Explicit = q.want.IsValid()
+	l.OwnMAC = q.ownMAC
+	l.FirstRun = q.firstRun
+	l.Started = now
+	q.held = l
+	q.busy = p.beginWrite(a)
+	p.Take(a)
+	p.Await(a, now, "") // the endpoint cannot exist before this call returns
+}
+
+// releaseOffer releases the lease that is held, because the server may have granted it. If that fails, the cleanup loop
+// retries.
+func (i *IPAM) releaseOffer(ctx context.Context, q *leaseRequest) {
+	if q.busy == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	_ = i.free(ctx, q.pool, q.held.Lease.Address.Addr(), q.busy)
+	q.busy = nil
+}
+
+// recordLease completes the records of a granted lease: the lease, if it differs from the offer, then
+// the address. If that fails, the lease is released.
+func (i *IPAM) recordLease(ctx context.Context, q *leaseRequest, got dhcp.Lease) error {
+	p := q.pool
+	p.mu.Lock()
+	offer := q.held.Lease
+	q.held.Took(got)
+	p.mu.Unlock()
+	offer.Granted = got.Granted
+	if !reflect.DeepEqual(offer, got) {
+		if err := p.leases.Put(ctx, q.held); err != nil {
+			return err
+		}
+	}
+	err := i.writeLeasedAddress(ctx, q)
+	if err == nil {
+		p.leases.Granted(got)
+	}
+	return err
+}
+
+// writeLeasedAddress writes the record of the address whose lease is held, and ends its busy state.
+func (i *IPAM) writeLeasedAddress(ctx context.Context, q *leaseRequest) error {
+	r := q.addressRequest
+	if r.kind == book.Auto && r.name != "" {
+		r.kind = book.Named
+	}
+	err := i.writeAddress(ctx, q.pool, q.held.Lease.Address.Addr(), r, q.busy, false)
+	q.busy = nil // on failure, the cleanup releases the lease
+	return err
+}

@@ -1,0 +1,66 @@
+package ipam
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/options"
+)
+
+// A server knows nothing of weft's reservations, and a client cannot ask for "any other address". So if the server
+// offers a reserved address to another container, a second client leases it until that container has an address. A
+// DHCPDECLINE would make the server withhold the address from its owner too.
+
+// setAsideKey returns the key of that second client.
+func setAsideKey(a netip.Addr) string { return "reserved " + a.String() }
+
+// reservedForOther returns the name for which an offered address is reserved, unless the request has asked for it.
+func (i *IPAM) reservedForOther(q *leaseRequest, a netip.Addr) string {
+	if a == q.rules.Fixed() {
+		return ""
+	}
+	for _, p := range i.poolsBeside(q.pool) {
+		if owner := p.reserves(a); owner != "" && owner != q.name {
+			return owner
+		}
+	}
+	return ""
+}
+
+// rejectReservedOffer turns down the offer of an address that is reserved for another name. If the server insists, as
+// with a reservation of its own, the offer is accepted.
+func (i *IPAM) rejectReservedOffer(ctx context.Context, q *leaseRequest, offer dhcp.Lease) error {
+	p, a := q.pool, offer.Address.Addr()
+	owner := i.reservedForOther(q, a)
+	if in, _ := i.dhcp.Find(a, p.leases.Beside); owner == "" || in != nil {
+		return nil
+	}
+	if slices.Contains(q.setAside, a) {
+		i.log.WithField("pool", p.Prefix.String()).Warnf("the DHCP server has leased %s, which is reserved for %s, to another container; "+
+			"reserve it on the server too, or choose one outside the server's range", a, owner)
+		return nil
+	}
+	q.setAside = append(q.setAside, a)
+	ctx, cancel := context.WithTimeout(ctx, reclaimTime)
+	defer cancel()
+	// After any failure here, the server repeats its offer.
+	_ = i.dhcp.TurnDown(ctx, p.DHCP(), q.record.Station, offer)
+	key := setAsideKey(a)
+	_ = p.leases.AcquireIdle(ctx, key, i.dhcp.Client(p.Space, key, options.MAC{}), a)
+	return fmt.Errorf("%w: %s offers %s, which is reserved for %s; start that container first", dhcp.ErrNoOffer, offer.Server, a, owner)
+}
+
+// releaseSetAside releases the reserved addresses that a request has set aside.
+func (i *IPAM) releaseSetAside(ctx context.Context, q *leaseRequest) {
+	if len(q.setAside) == 0 {
+		return
+	}
+	for _, l := range i.idleLeases("") {
+		if l.pool == q.pool && l.Key == setAsideKey(l.Address) && slices.Contains(q.setAside, l.Address) {
+			i.endIdle(ctx, l)
+		}
+	}
+}

@@ -1,0 +1,118 @@
+package ipam
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+
+	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/internal/dhcprules"
+	"github.com/weftnet/weft/ipam/leases"
+)
+
+// leaseRequest is a request for an address of a pool with DHCP.
+type leaseRequest struct {
+	addressRequest
+	pool   *pool
+	rules  dhcprules.Request
+	record leases.Record // the client; the record has no lease
+	// ownMAC is the MAC address that the container gets without --mac-address, if the client asks with another.
+	ownMAC [6]byte
+	// lastLeased is the address that a server granted to the client last.
+	lastLeased netip.Addr
+	firstRun   bool // see [dhcprules.Stop]
+
+	// failure is the server's last refusal or silence. Until this request has asked, it is the silence that others have met.
+	failure error
+	asked   bool
+
+	held *leases.Lease // the offered lease, once it is marked and recorded; nil before
+	busy *busy         // the busy mark of the lease's address; nil once this request has handed it over
+	// setAside has the reserved addresses that the server has offered, and that were leased to get another offer.
+	setAside []netip.Addr
+}
+
+// lease assigns an address of a pool with DHCP. Package dhcprules decides, and this carries its steps out. No lock is
+// held during an exchange with the server.
+func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr, error) {
+	exchanges, cancel := withResponseMargin(ctx)
+	defer cancel()
+	q, err := i.beginLeaseRequest(ctx, p, r)
+	if err != nil {
+		return netip.Addr{}, err
+	}
+	defer i.endLeaseRequest(ctx, q)
+	var done []dhcprules.Step
+	for {
+		lan := i.readLAN(ctx, q)
+		step := dhcprules.Next(q.rules, lan.Records, done)
+		var a netip.Addr
+		switch step.Action {
+		case dhcprules.Fail:
+			err = i.explainFailure(exchanges, q, lan)
+		case dhcprules.Deny:
+			err = lan.denials[step.Address]
+		case dhcprules.Release:
+			i.clearWay(exchanges, q.rules.Fixed(), lan.idleAmong(step.Leases))
+		case dhcprules.Restore:
+			i.restoreIdle(exchanges, p, step.Address)
+		case dhcprules.Forget:
+			p.leases.ForgetIdle(ctx, step.Address)
+		case dhcprules.Ask:
+			a, step.Answer, err = i.ask(exchanges, q, step.Address)
+		case dhcprules.UseStatic:
+			a, err = i.useStatic(ctx, q)
+		case dhcprules.UseIdle:
+			a, err = i.useIdle(ctx, q, step.Address)
+		case dhcprules.UseReserved:
+			a, err = i.useReserved(ctx, q, step.Address)
+		case dhcprules.UseFallback:
+			a, err = i.useFallback(ctx, q, lan.Fallback)
+		case dhcprules.Postpone:
+			a, err = i.assignPending(ctx, q, q.advise(lan))
+		}
+		if err != nil || a.IsValid() {
+			return a, err
+		}
+		done = append(done, step)
+	}
+}
+
+// endLeaseRequest frees the request's client, unless that has a lease now.
+func (i *IPAM) endLeaseRequest(ctx context.Context, q *leaseRequest) {
+	i.releaseSetAside(ctx, q)
+	q.pool.mu.Lock()
+	defer q.pool.mu.Unlock()
+	if q.held != nil {
+		q.held.Asking = false
+	}
+	q.pool.leases.Unuse(q.rules.Client)
+}
+
+// answerIn returns what the error of a request says about the server, or NotAsked if it says nothing.
+func answerIn(err error) dhcprules.Answer {
+	switch {
+	case errors.Is(err, dhcp.ErrRefused):
+		return dhcprules.Refused
+	case errors.Is(err, dhcp.ErrNoOffer):
+		return dhcprules.BadOffer
+	case errors.Is(err, dhcp.ErrSilent):
+		return dhcprules.Silent
+	case errors.Is(err, dhcp.ErrLinkNotReady):
+		return dhcprules.NoCarrier
+	}
+	return dhcprules.NotAsked
+}
+
+// noteLeased records that a client has an address now, and that no other name has. fixed means that the user has typed
+// the address.
+func (i *IPAM) noteLeased(ctx context.Context, p *pool, r addressRequest, key string, a netip.Addr, fixed bool) {
+	if fixed {
+		i.noteDisplaced(ctx, p, a, r.name)
+	}
+	i.forgetDisplaced(ctx, r.name, p.Prefix)
+	p.leases.ForgetAddress(ctx, a)
+	i.bind(ctx, p, a, r)
+	i.clients.Leased(ctx, p.Pool, leases.NameOf(key), a)
+	i.dhcp.Wake()
+}

@@ -1,0 +1,150 @@
+package leases
+
+import (
+	"bytes"
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam/internal/dhcprules"
+	"github.com/weftnet/weft/ipam/internal/throwaway"
+)
+
+// Idle is a lease whose container is stopped or removed.
+type Idle struct {
+	Record
+	dhcprules.IdleLease
+	Since time.Time // when the container stopped; zero if that was before this process
+}
+
+// Idle describes a lease that has no container.
+func (h *Host) Idle(r Record) Idle {
+	return Idle{Record: r, IdleLease: dhcprules.IdleLease{
+		Address:    r.Lease.Address.Addr(),
+		Client:     r.Key,
+		Numbered:   NameOf(r.Key) == "",
+		Releasable: bytes.Equal(r.Station.DUID, h.DUID()) || h.Replaced(r), // another host may be using a slot's client, or a copied one
+		Released:   throwaway.Name(NameOf(r.Key)),
+		Expired:    !h.now().Before(r.expires()),
+	}}
+}
+
+// IdleLeases returns the retained leases, as the client with a key sees them.
+func (b *Book) IdleLeases(key string) (list []Idle) {
+	for _, r := range b.retained {
+		l := b.host.Idle(r.Record)
+		l.Since = r.since
+		l.Explicit = r.explicit
+		l.Released = l.Released || r.released
+		l.Releasable = l.Releasable && !r.releaseDue
+		l.Reusable = b.host.mayReuse(r.Record) && (r.Key == key || !b.InUse(r.Key))
+		l.HeldAtShutdown = r.heldAtShutdown && !b.serverHasAnswered()
+		list = append(list, l)
+	}
+	return list
+}
+
+// serverHasAnswered reports whether a server has granted or refused a lease of the pool to this process. From then on,
+// silence may mean that it has assigned all its addresses, those of expired leases too.
+func (b *Book) serverHasAnswered() bool {
+	return b.Counts.Granted+b.Counts.Extended+b.Counts.Refused > 0
+}
+
+// UseIdle turns the retained lease of an address into one that is in use, for a request of the client with a key. It
+// returns nil if the lease is gone, or another request has its client. silence is why no server was reached.
+func (b *Book) UseIdle(key string, a netip.Addr, silence error) *Lease {
+	r, ok := b.retained[a]
+	if !ok || r.Key != key && b.InUse(r.Key) {
+		return nil
+	}
+	l := &Lease{
+		Record: r.Record, Next: b.host.now().Add(confirmPause), Trouble: "not confirmed yet: " + silence.Error(),
+		acknowledged: true, unconfirmed: true,
+	}
+	b.Add(l)
+	return l
+}
+
+// ReleaseIdle releases an idle lease at the server, unless a container has its address by now. The record stays,
+// because the server may miss the release.
+func (b *Book) ReleaseIdle(ctx context.Context, r Record) {
+	// A client writes an offer to disk before requesting it, so this lock keeps that request from overtaking the release.
+	b.records.Lock()
+	defer b.records.Unlock()
+	a := r.Lease.Address.Addr()
+	b.Lock()
+	inUse := b.leases[a] != nil
+	if retained, ok := b.retained[a]; ok {
+		retained.released = true
+		b.retained[a] = retained
+	}
+	b.Unlock()
+	if !inUse {
+		b.host.ReleaseIdle(ctx, b.link, r)
+	}
+}
+
+// ReleaseIdle releases an idle lease at the server of a link.
+func (h *Host) ReleaseIdle(ctx context.Context, link string, r Record) {
+	r.Station.Idle = true
+	h.end(ctx, link, &Lease{Record: r})
+}
+
+// AwaitRelease waits until a server can give an address that was just released to another client. Some servers would
+// offer that client another address, and then insist on it.
+func (h *Host) AwaitRelease(ctx context.Context, a netip.Addr) {
+	if servers, waits := h.Servers.(interface{ AwaitRelease(context.Context) error }); waits && a.Is4() {
+		_ = servers.AwaitRelease(ctx) // if ctx has ended, the next request says so
+	}
+}
+
+// RestoreIdle undoes [Book.ReleaseIdle], if the server agrees.
+func (b *Book) RestoreIdle(ctx context.Context, a netip.Addr) error {
+	b.Lock()
+	r, ok := b.retained[a]
+	b.Unlock()
+	if !ok {
+		return nil
+	}
+	got, err := b.host.Acquire(ctx, b.link, r.Station, a, b.subnet)
+	if err != nil {
+		return err
+	}
+	r.Lease = got
+	r.released = false
+	return b.putRetained(ctx, r)
+}
+
+// AcquireIdle leases an address for a client that has no container, so that the server offers it to no other.
+func (b *Book) AcquireIdle(ctx context.Context, key string, client dhcp.Identity, a netip.Addr) error {
+	client.Gone = true
+	_, err := b.host.AcquireAfter(ctx, b.link, client, a, b.subnet, func(offer dhcp.Lease) error {
+		record := Record{Version: store.RecordVersion, Key: key, Station: client, Lease: offer}
+		return b.putRetained(ctx, retainedLease{Record: record, explicit: true})
+	})
+	return err
+}
+
+// putRetained retains a lease and writes its record, unless a container has the address.
+func (b *Book) putRetained(ctx context.Context, r retainedLease) error {
+	b.records.Lock()
+	defer b.records.Unlock()
+	a := r.Lease.Address.Addr()
+	b.Lock()
+	inUse := b.leases[a] != nil
+	if !inUse {
+		b.retained[a] = r
+	}
+	b.Unlock()
+	if inUse {
+		return nil
+	}
+	return b.write(ctx, &Lease{Record: r.Record})
+}
+
+// ForgetIdle deletes the retained lease of an address, without telling the server.
+func (b *Book) ForgetIdle(ctx context.Context, a netip.Addr) {
+	b.forget(ctx, func(r retainedLease) bool { return r.Lease.Address.Addr() == a })
+}
