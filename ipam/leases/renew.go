@@ -208,8 +208,8 @@ func (b *Book) extendOne(ctx context.Context, l *Lease) {
 	b.Unlock()
 	log := h.log.WithField("pool", b.subnet.String())
 	switch {
-	case errors.Is(err, dhcp.ErrRefused) && !wasRefused:
-		log.WithError(err).Warnf("the lease of %s was not extended, and another device may get the address: see weft doctor", subject)
+	case errors.Is(err, dhcp.ErrRefused) && !wasRefused && before != "":
+		log.WithError(err).Warnf("the lease of %s is refused now, and another device may get the address: see weft doctor", subject)
 	case err != nil && before == "":
 		log.WithError(err).Warnf("the lease of %s, which ends %s, was not extended: its container keeps the address, and weft tries again",
 			subject, ends.Format(time.RFC3339))
