@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/ipam/leases"
+	"github.com/weftnet/weft/ipam/options"
 )
 
 // The engine sends --mac-address only after the address is leased, but a server may have another address for it. So a
@@ -70,7 +71,8 @@ func (i *IPAM) noteChosenMAC(ctx context.Context, p *pool, key string, own, mac 
 		return
 	}
 	for _, l := range i.idleLeasesBeside(ctx, p, key) {
-		if l.Station.MAC == mac && l.Releasable && !i.isFixed(l) {
+		otherClient := l.pool != p || l.Key != key
+		if otherClient && l.Station.MAC == mac && l.Releasable && !i.isFixed(l) {
 			i.endIdle(ctx, l)
 		}
 	}
@@ -87,5 +89,49 @@ func (i *IPAM) noteChosenMAC(ctx context.Context, p *pool, key string, own, mac 
 func (i *IPAM) forgetChosenMACs(ctx context.Context, match func(client string, chosen chosenMAC) bool) {
 	if err := i.chosenMACs.DeleteFunc(ctx, match); err != nil {
 		i.log.WithError(err).Debug("deleting the record of a MAC address failed")
+	}
+}
+
+// renameChosenMACs hands the records of a name to another name. A renamed client keeps its MAC address, and so its key.
+func (i *IPAM) renameChosenMACs(ctx context.Context, from, to string) error {
+	for key, chosen := range i.chosenMACs.All() {
+		if chosen.Name != from {
+			continue
+		}
+		chosen.Name = to
+		if err := i.chosenMACs.Put(ctx, key, chosen); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nameInSpace identifies a name's client whatever the host's identity.
+type nameInSpace struct{ name, space string }
+
+// ownMACs returns the derived MAC addresses of all names that have a chosenMAC.
+func (i *IPAM) ownMACs() map[nameInSpace]string {
+	macs := map[nameInSpace]string{}
+	for _, chosen := range i.chosenMACs.All() {
+		for _, c := range i.clients.ClientsOf(chosen.Name) {
+			client := i.dhcp.Client(c.Origin, leases.NameKey(chosen.Name), options.MAC{})
+			macs[nameInSpace{chosen.Name, c.Space}] = macText(client.MAC)
+		}
+	}
+	return macs
+}
+
+// moveChosenMACs gives the records their keys under a new host identity. before is the earlier result of [IPAM.ownMACs].
+func (i *IPAM) moveChosenMACs(ctx context.Context, before map[nameInSpace]string) {
+	for client, newKey := range i.ownMACs() {
+		oldKey := before[client]
+		chosen := i.chosenMACs.Get(oldKey)
+		if chosen.Name == "" || oldKey == newKey {
+			continue
+		}
+		if err := i.chosenMACs.Put(ctx, newKey, chosen); err != nil {
+			i.log.WithError(err).Warnf("recording the MAC address of %s failed", chosen.Name)
+		}
+		i.forgetChosenMACs(ctx, func(key string, _ chosenMAC) bool { return key == oldKey })
 	}
 }

@@ -36,13 +36,18 @@ func (i *IPAM) beginLeaseRequest(ctx context.Context, p *pool, r addressRequest)
 	i.forgetNames(ctx, p, lost)
 
 	name := leases.NameOf(key)
-	last := i.setClient(ctx, q, key).AddressIn(p.Prefix)
-	i.useChosenMAC(ctx, q)
-	q.lastLeased = cmp.Or(p.retainedLeases()[key].Lease.Address.Addr(), last)
 	q.rules = dhcprules.Request{
 		Client: key, Numbered: name == "", IP: r.want, Reserved: p.reservationOf(key).Addr,
 		EndpointFollows: r.kind == book.Explicit && i.onlyOwnDriver(p),
 	}
+	q.static = i.staticRanges(ctx, p)
+	if inRanges(q.static, q.rules.Fixed()) { // choosing a client would take it, and its lease, from the name's other network
+		return q, nil
+	}
+	i.allowMissingIPv6Lease(q)
+	last := i.setClient(ctx, q, key).AddressIn(p.Prefix)
+	i.useChosenMAC(ctx, q)
+	q.lastLeased = cmp.Or(p.retainedLeases()[key].Lease.Address.Addr(), last)
 	if keeps { // the name's binding may be a fallback address, or lost to a throwaway container
 		q.rules.Previous = cmp.Or(last, bound)
 	}

@@ -68,6 +68,24 @@ func (i *IPAM) forgetDisplaced(ctx context.Context, name string, subnet netip.Pr
 	return true
 }
 
+// renameDisplaced replaces a name in all displacements. One between the two names ends, since they are one container.
+func (i *IPAM) renameDisplaced(ctx context.Context, from, to string) error {
+	for name, d := range i.displaced.All() {
+		switch from {
+		case name:
+			name = to
+		case d.By:
+			d.By = to
+		default:
+			continue
+		}
+		if err := i.displaced.Put(ctx, name, d); err != nil {
+			return err
+		}
+	}
+	return i.displaced.DeleteFunc(ctx, func(name string, d displacement) bool { return name == from || name == d.By })
+}
+
 func (i *IPAM) displacedStatus() (list []report.DisplacedName) {
 	all := i.displaced.All()
 	for _, name := range slices.Sorted(maps.Keys(all)) {

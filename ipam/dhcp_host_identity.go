@@ -50,10 +50,12 @@ func (i *IPAM) AdoptHostIdentity(ctx context.Context, other HostIdentity) ([]net
 	if err := i.dhcp.Identify(ctx); err != nil {
 		return nil, err
 	}
+	formerMACs := i.ownMACs()
 	if err := i.dhcp.AdoptDUID(ctx, id); err != nil {
 		return nil, err
 	}
 	i.clients.Import(ctx, other.Clients)
+	i.moveChosenMACs(ctx, formerMACs)
 	var outdated []netip.Addr
 	for _, table := range i.leaseTables() {
 		table.Lock()

@@ -20,11 +20,12 @@ func (i *IPAM) commandForgetWithLeases(ctx context.Context, o Order) (string, er
 	if slotName.MatchString(o.Name) {
 		forget = i.commandForgetSlot
 	}
+	idle := i.idleLeases("") // forgetting a slot deletes the records of its leases
 	done, err := forget(ctx, o)
 	if err != nil && known {
 		return "", err
 	}
-	for _, l := range i.idleLeases("") {
+	for _, l := range idle {
 		wasPinned := slices.ContainsFunc(ended, func(pin pins.Pin) bool { return pin.Address == l.Address })
 		named := o.Name != "" && l.name() == o.Name || l.Address == o.Address
 		if (named || wasPinned) && o.matchesPool(l.from) && l.Releasable && !i.isFixed(l) {

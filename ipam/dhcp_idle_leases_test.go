@@ -161,3 +161,18 @@ func TestFullServerNamesIdleLeasesAndReleasesNone(t *testing.T) {
 	l.wantAtServer(firstLeased)
 	l.startContainer("s7", "", "10.77.0.107")
 }
+
+func TestPinEndsFirstRun(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.startContainer("web", "", firstLeased)
+	l.orderPin("pin", firstLeased)
+	l.stopContainers(firstLeased)
+	l.wantAtServer(firstLeased)
+}
+
+func TestForgetReleasesHostBoundLeaseOfSlot(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.runService("web.1", "", firstLeased)
+	l.orderSays(Order{Do: "forget", Name: "web.1"}, "is released")
+	l.wantAtServer()
+}

@@ -32,7 +32,7 @@ func (i *IPAM) readLAN(ctx context.Context, q *leaseRequest) lanRecords {
 	p := q.pool
 	lan := lanRecords{idle: i.idleLeasesBeside(ctx, p, q.rules.Client), denials: map[netip.Addr]error{}}
 	lan.Idle = rulesOf(lan.idle)
-	lan.Static = i.staticRanges(ctx, p)
+	lan.Static = q.static
 	lan.InUse = map[netip.Addr]bool{}
 	lan.OfOthers = map[netip.Addr]bool{}
 	for _, other := range i.poolsBeside(p) {
@@ -69,6 +69,11 @@ func (lan *lanRecords) addHolders(p *pool, q *leaseRequest) {
 			lan.OfOthers[a] = true
 			lan.denials[a] = fmt.Errorf("address %s of pool %s is pinned for %s; choose another, or run `weft address forget %[1]s`", a, p.Prefix, pin.Name)
 		}
+	}
+	// A static address has no lease. The request's own pool refuses it when it is assigned.
+	if a := q.rules.Fixed(); p != q.pool && p.Prefix.Contains(a) && p.Taken(a) && p.leases.At(a) == nil && p.busy[a] == nil {
+		lan.InUse[a] = true
+		lan.denials[a] = fmt.Errorf("address %s of pool %s is in use in another network on %s; choose another", a, p.Prefix, p.DHCP())
 	}
 	for _, l := range p.leases.All() {
 		if a := l.Lease.Address.Addr(); p.busy[a] == nil && !lan.OfOthers[a] { // a busy address may be about to be free

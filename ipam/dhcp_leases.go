@@ -45,6 +45,15 @@ func withResponseMargin(ctx context.Context) (context.Context, context.CancelFun
 	return context.WithCancel(ctx)
 }
 
+// retryTime is what a request needs for an optional exchange and the offer after it, for which a server may ping 3 s.
+const retryTime = 5 * time.Second
+
+// shortOfTime reports whether a request has less than retryTime left.
+func shortOfTime(ctx context.Context) bool {
+	end, limited := ctx.Deadline()
+	return limited && time.Until(end) < retryTime
+}
+
 // dhcpServer is the authority for pools whose addresses a DHCP server leases. The leases are
 // recorded on this host's disk.
 type dhcpServer struct{ local }
@@ -74,9 +83,6 @@ func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (ne
 		return netip.Addr{}, false, err
 	}
 	a, err := s.lease(ctx, p, r)
-	if s.mayLackIPv6Lease(p, r, err) {
-		a, err = s.assignWithoutIPv6Lease(ctx, p, r, err)
-	}
 	reserved := r.name != "" && p.reserves(a) == r.name
 	return a, reserved, err
 }
@@ -115,7 +121,10 @@ func (i *IPAM) endLease(ctx context.Context, p *pool, a netip.Addr) {
 	}
 	name := leases.NameOf(l.Key)
 	stop := dhcprules.Stop{
-		Reserved: p.ReservedFor(a) != "", GeneratedName: throwaway.Name(name), FirstRun: l.FirstRun, Ran: i.now().Sub(l.Started),
+		Reserved:      p.ReservedFor(a) != "",
+		GeneratedName: throwaway.Name(name),
+		FirstRun:      l.FirstRun && !p.pinned(a),
+		Ran:           i.now().Sub(l.Started),
 	}
 	hadContainer := !l.Asking && !l.Conflict
 	if l.Conflict && l.OwnMAC != [6]byte{} {

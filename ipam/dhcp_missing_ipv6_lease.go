@@ -18,19 +18,15 @@ import (
 // errUsePlaceholder tells RequestAddress to respond with [placeholderFor], which is outside the pool.
 var errUsePlaceholder = errors.New("no IPv6 lease, so the container gets a placeholder")
 
-// mayLackIPv6Lease reports whether a container starts although the request for its lease has failed with err.
-func (i *IPAM) mayLackIPv6Lease(p *pool, r addressRequest, err error) bool {
-	if err == nil || p.Prefix.Addr().Is4() || !i.isDualStack(p) {
-		return false
+// allowMissingIPv6Lease tells the rules whether, and how, a request's container can start without a lease.
+func (i *IPAM) allowMissingIPv6Lease(q *leaseRequest) {
+	p := q.pool
+	if p.Prefix.Addr().Is4() || !i.isDualStack(p) {
+		return
 	}
-	if isDHCPRefusal(err) { // the user must learn that a newly chosen --ip6 is not available
-		return !r.want.IsValid() || p.hadRequestedAddress(r)
-	}
-	return errors.Is(err, dhcp.ErrSilent) || errors.Is(err, dhcp.ErrLinkNotReady)
-}
-
-func isDHCPRefusal(err error) bool {
-	return errors.Is(err, dhcp.ErrRefused) || errors.Is(err, dhcp.ErrNoOffer)
+	q.rules.LeaseOptional = true
+	q.rules.HadIP = p.hadRequestedAddress(q.addressRequest)
+	q.rules.AcceptsPlaceholder = i.acceptsPlaceholder != nil && i.onlyOwnDriver(p) && i.acceptsPlaceholder(p.Prefix)
 }
 
 // isDualStack reports whether the network of an IPv6 pool has an IPv4 pool too.
@@ -48,24 +44,26 @@ func (p *pool) hadRequestedAddress(r addressRequest) bool {
 	return r.isPinned(r.want) || r.name != "" && p.Named(r.name).Address == r.want
 }
 
-// assignWithoutIPv6Lease assigns the requested address, unless the server has refused it. Otherwise it prefers a
-// placeholder: the pool's prefix may be outdated, and the container would get no replies to a source address in it.
-func (i *IPAM) assignWithoutIPv6Lease(ctx context.Context, p *pool, r addressRequest, cause error) (netip.Addr, error) {
+// noteMissingIPv6Lease logs a start without a lease, and shortens the wait of the next containers.
+func (i *IPAM) noteMissingIPv6Lease(q *leaseRequest) {
+	p := q.pool
 	p.mu.Lock()
 	p.leases.NoteStartWithoutLease()
 	p.mu.Unlock()
-	i.log.WithField("pool", p.Prefix.String()).WithError(withoutAdvice(cause)).
+	i.log.WithField("pool", p.Prefix.String()).WithError(withoutAdvice(q.failure)).
 		Warn("a container starts without an IPv6 lease; its next start requests one again")
-	switch {
-	case r.want.IsValid() && !isDHCPRefusal(cause):
-	case i.acceptsPlaceholder != nil && i.onlyOwnDriver(p) && i.acceptsPlaceholder(p.Prefix):
-		return netip.Addr{}, errUsePlaceholder
-	default:
+}
+
+// useUnleased assigns the requested IPv6 address without a lease, or a random one if requested is zero.
+func (i *IPAM) useUnleased(ctx context.Context, q *leaseRequest, requested netip.Addr) (netip.Addr, error) {
+	i.noteMissingIPv6Lease(q)
+	p, r := q.pool, q.addressRequest
+	if !requested.IsValid() {
 		r.name = "" // the name keeps its leased address for the next start
 		r.want = p.randomFreeAddress()
 	}
 	if !r.want.IsValid() {
-		return netip.Addr{}, cause
+		return netip.Addr{}, q.failure
 	}
 	a, _, err := i.pick(ctx, p, r)
 	if err == nil {

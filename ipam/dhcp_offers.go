@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"reflect"
@@ -43,8 +44,11 @@ func (i *IPAM) ask(ctx context.Context, q *leaseRequest, want netip.Addr) (netip
 	if answer == dhcprules.NotAsked {
 		return netip.Addr{}, answer, err
 	}
-	q.failure = err
-	return netip.Addr{}, answer, nil
+	// The refusal of a fixed address stands if its repetition gets no reply: the address may be a sleeping phone's.
+	if !q.rules.Fixed().IsValid() || !errors.Is(q.failure, dhcp.ErrRefused) {
+		q.failure = err
+	}
+	return netip.Addr{}, answerIn(q.failure), nil
 }
 
 // refuse notes that the server has refused the lease that is held: there is nothing to release.

@@ -85,3 +85,15 @@ func TestNameAsksWithLastMACAndLosesItWithTheFlag(t *testing.T) {
 		t.Error("the name still asks with that MAC address")
 	}
 }
+
+func TestRefusedAddressWithChosenMACCostsNoIdleLease(t *testing.T) {
+	const outside = "10.77.0.20"
+	l, server := newPendingHost(t)
+	l.runWithMAC(server, nasMAC, nil)
+	l.startContainer("nas", outside, outside)
+	err := l.SetDHCPClient(t.Context(), "lan0", netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(outside), nasMAC, nil)
+	if !errors.Is(err, dhcp.ErrRefused) {
+		t.Fatal(err)
+	}
+	l.wantAtServer(firstLeased)
+}

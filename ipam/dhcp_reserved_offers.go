@@ -31,14 +31,14 @@ func (i *IPAM) reservedForOther(q *leaseRequest, a netip.Addr) string {
 }
 
 // rejectReservedOffer turns down the offer of an address that is reserved for another name. If the server insists, as
-// with a reservation of its own, the offer is accepted.
+// with a reservation of its own, or if there is no time for another offer, this one is accepted.
 func (i *IPAM) rejectReservedOffer(ctx context.Context, q *leaseRequest, offer dhcp.Lease) error {
 	p, a := q.pool, offer.Address.Addr()
 	owner := i.reservedForOther(q, a)
 	if in, _ := i.dhcp.Find(a, p.leases.Beside); owner == "" || in != nil {
 		return nil
 	}
-	if slices.Contains(q.setAside, a) {
+	if slices.Contains(q.setAside, a) || shortOfTime(ctx) {
 		i.log.WithField("pool", p.Prefix.String()).Warnf("the DHCP server has leased %s, which is reserved for %s, to another container; "+
 			"reserve it on the server too, or choose one outside the server's range", a, owner)
 		return nil

@@ -38,11 +38,15 @@ func (i *IPAM) staticRanges(ctx context.Context, p *pool) (ranges []netipx.IPRan
 
 // declaredStatic reports whether an address of a pool with DHCP is static.
 func (i *IPAM) declaredStatic(ctx context.Context, p *pool, a netip.Addr) bool {
-	return slices.ContainsFunc(i.staticRanges(ctx, p), func(r netipx.IPRange) bool { return r.Contains(a) })
+	return inRanges(i.staticRanges(ctx, p), a)
 }
 
-// useStatic assigns a request's fixed address as in a pool without DHCP.
-func (i *IPAM) useStatic(ctx context.Context, q *leaseRequest) (netip.Addr, error) {
+func inRanges(ranges []netipx.IPRange, a netip.Addr) bool {
+	return slices.ContainsFunc(ranges, func(r netipx.IPRange) bool { return r.Contains(a) })
+}
+
+// useStatic assigns a request's fixed address as in a pool without DHCP, and releases the leases that this makes obsolete.
+func (i *IPAM) useStatic(ctx context.Context, q *leaseRequest, obsolete []idleLease) (netip.Addr, error) {
 	p := q.pool
 	formerNames := i.namesWith(p, q.rules.Fixed())
 	r := q.addressRequest
@@ -51,6 +55,7 @@ func (i *IPAM) useStatic(ctx context.Context, q *leaseRequest) (netip.Addr, erro
 	if err != nil {
 		return netip.Addr{}, err
 	}
+	i.releaseIdle(ctx, obsolete)
 	i.recordDisplaced(ctx, formerNames, displacement{Address: a, By: q.name})
 	i.forgetDisplaced(ctx, q.name, p.Prefix)
 	p.leases.ForgetAddress(ctx, a)

@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -58,4 +59,36 @@ func TestStaticCommandChecksItsRange(t *testing.T) {
 	if got := l.addressFor(other, "web", "10.77.0.5"); got == "10.77.0.5/24" {
 		t.Error("the address is static on another LAN")
 	}
+}
+
+func TestStaticAddressInUseIsRefusedInAllNetworksOfLAN(t *testing.T) {
+	const outside = "10.77.0.20"
+	l := newDHCPHost(t, nil)
+	l.orderSays(staticOrder("10.77.0.2", "10.77.0.49"), "is static")
+	l.startContainer("web", outside, outside)
+	if got := l.addressFor(l.up("lan0"), "db", outside); !strings.Contains(got, "in use") {
+		t.Errorf("in a second network: %s", got)
+	}
+}
+
+func TestRefusedStaticAddressCostsNoIdleLease(t *testing.T) {
+	const outside = "10.77.0.20"
+	l := newDHCPHost(t, nil)
+	l.orderSays(staticOrder("10.77.0.2", "10.77.0.49"), "is static")
+	l.startContainer("web", outside, outside)
+	l.runService("db", "", firstLeased)
+	l.startContainer("db", outside, "error:")
+	l.wantAtServer(firstLeased)
+}
+
+func TestStaticAddressLeavesLeaseOfOtherNetworkAlone(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.orderSays(staticOrder("10.77.0.2", "10.77.0.49"), "is static")
+	second := l.up("lan0")
+	l.runService("db", "", firstLeased)
+	l.reboot(time.Minute, dhcp.ErrSilent)
+	if got := l.addressFor(second, "db", "10.77.0.20"); got != "10.77.0.20/24" {
+		t.Fatal(got)
+	}
+	l.startContainer("db", "", firstLeased)
 }

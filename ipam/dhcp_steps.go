@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net/netip"
 
+	"go4.org/netipx"
+
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/leases"
@@ -16,6 +18,8 @@ type leaseRequest struct {
 	pool   *pool
 	rules  dhcprules.Request
 	record leases.Record // the client; the record has no lease
+	// static has the static ranges. They are read only once, because a request for such an address has no client.
+	static []netipx.IPRange
 	// ownMAC is the MAC address that the container gets without --mac-address, if the client asks with another.
 	ownMAC [6]byte
 	// lastLeased is the address that a server granted to the client last.
@@ -45,6 +49,7 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 	var done []dhcprules.Step
 	for {
 		lan := i.readLAN(ctx, q)
+		lan.ShortOfTime = shortOfTime(exchanges)
 		step := dhcprules.Next(q.rules, lan.Records, done)
 		var a netip.Addr
 		switch step.Action {
@@ -61,7 +66,7 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 		case dhcprules.Ask:
 			a, step.Answer, err = i.ask(exchanges, q, step.Address)
 		case dhcprules.UseStatic:
-			a, err = i.useStatic(ctx, q)
+			a, err = i.useStatic(ctx, q, lan.idleAmong(step.Leases))
 		case dhcprules.UseIdle:
 			a, err = i.useIdle(ctx, q, step.Address)
 		case dhcprules.UseReserved:
@@ -70,6 +75,11 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 			a, err = i.useFallback(ctx, q, lan.Fallback)
 		case dhcprules.Postpone:
 			a, err = i.assignPending(ctx, q, q.advise(lan))
+		case dhcprules.UseUnleased:
+			a, err = i.useUnleased(ctx, q, step.Address)
+		case dhcprules.UsePlaceholder:
+			i.noteMissingIPv6Lease(q)
+			err = errUsePlaceholder
 		}
 		if err != nil || a.IsValid() {
 			return a, err

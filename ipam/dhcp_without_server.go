@@ -68,6 +68,10 @@ func (i *IPAM) useFallback(ctx context.Context, q *leaseRequest, fallback netipx
 		r.want, r.kind = r.former, book.Named
 	}
 	a, _, err := i.pick(ctx, p, r)
+	if err != nil && q.rules.LeaseOptional {
+		i.log.WithField("pool", p.Prefix.String()).WithError(err).Infof("%s has no address for a container", options.Fallback)
+		return netip.Addr{}, nil
+	}
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("%w; and from %s=%s: %w", q.failure, options.Fallback, cmp.Or(r.id.RangeText(), p.Prefix.String()), err)
 	}

@@ -199,3 +199,39 @@ func TestRenameReachesAllHostsOfSharedSpace(t *testing.T) {
 	all[0].knowsNames("db2 10.44.0.1, nas2 10.44.0.9 -, web2 10.44.0.2 -")
 	all[1].knowsNames("db2 10.44.0.1 alpha, nas2 10.44.0.9 -, web2 10.44.0.2 -")
 }
+
+func TestRenameEndsFirstRun(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.startContainer("old", "", firstLeased)
+	l.mustRename("old", "new")
+	l.stopContainers(firstLeased)
+	l.wantAtServer(firstLeased)
+}
+
+func TestRenameMovesDisplacement(t *testing.T) {
+	for _, c := range []struct{ from, to, want string }{
+		{"loser", "new", "[{new 10.77.0.100 winner}]"},
+		{"winner", "new", "[{loser 10.77.0.100 new}]"},
+		{"loser", "winner", "[]"},
+		{"winner", "loser", "[]"},
+	} {
+		l := newDHCPHost(t, nil)
+		l.runService("loser", "", firstLeased)
+		l.runService("winner", firstLeased, firstLeased)
+		l.mustRename(c.from, c.to)
+		l.mustRename(c.from, c.to)
+		if got := fmt.Sprint(l.displacedStatus()); got != c.want {
+			t.Errorf("%s to %s: %s, want %s", c.from, c.to, got, c.want)
+		}
+	}
+}
+
+func TestRenameMovesChosenMAC(t *testing.T) {
+	l, server := newPendingHost(t)
+	l.runWithMAC(server, nasMAC, nil)
+	l.mustRename("nas", "new")
+	l.orderSays(Order{Do: "forget", Name: "new"}, "is released")
+	if left := l.chosenMACs.All(); len(left) > 0 {
+		t.Errorf("not forgotten under the new name: %v", left)
+	}
+}

@@ -28,6 +28,12 @@ func (i *IPAM) renameRecords(ctx context.Context, pools []*pool, from, to string
 	if err := i.kept.Rename(ctx, from, to, i.now()); err != nil {
 		return err
 	}
+	if err := i.renameChosenMACs(ctx, from, to); err != nil {
+		return err
+	}
+	if err := i.renameDisplaced(ctx, from, to); err != nil {
+		return err
+	}
 	for _, pin := range i.pins.List() {
 		if pin.Name != from {
 			continue

@@ -37,7 +37,7 @@ func (b *Book) IdleLeases(key string) (list []Idle) {
 		l := b.host.Idle(r.Record)
 		l.Since = r.since
 		l.Explicit = r.explicit
-		l.Released = l.Released || r.released
+		l.Released = l.Released || r.released || b.host.Replaced(r.Record) // see retireReplacedLeases
 		l.Releasable = l.Releasable && !r.releaseDue
 		l.Reusable = b.host.mayReuse(r.Record) && (r.Key == key || !b.InUse(r.Key))
 		l.HeldAtShutdown = r.heldAtShutdown && !b.serverHasAnswered()

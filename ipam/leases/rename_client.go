@@ -94,6 +94,7 @@ func (b *Book) renameLocked(from, to string, write func([]store.Record) error) e
 	if inUse != nil {
 		r := inUse.WithKey(to)
 		inUse.Key, inUse.Station = r.Key, r.Station
+		inUse.FirstRun = false // the user wants the new name to keep the address
 		b.Use(to)
 		b.Unuse(from)
 	}

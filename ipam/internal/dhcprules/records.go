@@ -17,6 +17,11 @@ type Request struct {
 	Previous netip.Addr // the address that the client had last
 	// EndpointFollows means that the driver will pass on the container's MAC address, and can still refuse it then.
 	EndpointFollows bool
+	// LeaseOptional means that the request is for IPv6, in a network that has IPv4 too.
+	LeaseOptional bool
+	HadIP         bool // the container has run with the address IP before
+	// AcceptsPlaceholder means that the driver accepts an address outside the pool.
+	AcceptsPlaceholder bool
 }
 
 // Fixed returns the address that the user has typed for the container, or the zero Addr.
@@ -35,6 +40,8 @@ type Records struct {
 	Fallback        netipx.IPRange
 	FallbackRefuses bool
 	Outage          Outage
+	// ShortOfTime means that the engine's call is about to end, so that only necessary exchanges take place.
+	ShortOfTime bool
 }
 
 // Outage says whether the last requests found the server unreachable.
@@ -57,9 +64,9 @@ type IdleLease struct {
 	Reusable bool
 	// Releasable means that the client is this host's alone, and that no release is due already.
 	Releasable bool
-	Released   bool // a release was sent, which the server may have missed
+	Released   bool // a release is due, or was sent and may be lost
 	Expired    bool
-	// HeldAtShutdown means that its container ran when the host went down, and that no server has answered since.
+	// HeldAtShutdown means that its container ran when the host went down, and that no server has granted a lease since.
 	HeldAtShutdown bool
 }
 

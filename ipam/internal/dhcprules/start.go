@@ -10,17 +10,19 @@ type Action int
 
 // The actions. Those from Ask on end the request if they succeed.
 const (
-	Fail        Action = iota // return the server's refusal or silence
-	Deny                      // return which container has the address, its reservation or its pin
-	Release                   // release the idle leases at the server, and keep their records
-	Restore                   // request the released idle lease of the address again
-	Forget                    // delete the client's idle lease of the address, which the server has refused
-	Ask                       // request the address from the server, or any if it is zero
-	UseStatic                 // assign the address without DHCP
-	UseIdle                   // assign the address of an idle lease, and confirm that later
-	UseReserved               // assign the reserved address, and lease it later
-	UseFallback               // assign an address of dhcp_fallback
-	Postpone                  // assign the address, and request it again with the endpoint's MAC address
+	Fail           Action = iota // return the server's refusal or silence
+	Deny                         // return which container has the address, its reservation or its pin
+	Release                      // release the idle leases at the server, and keep their records
+	Restore                      // request the released idle lease of the address again
+	Forget                       // delete the client's idle lease of the address, which the server has refused
+	Ask                          // request the address from the server, or any if it is zero
+	UseStatic                    // assign the address without DHCP, and then release the idle leases
+	UseIdle                      // assign the address of an idle lease, and confirm that later
+	UseReserved                  // assign the reserved address, and lease it later
+	UseFallback                  // assign an address of dhcp_fallback
+	Postpone                     // assign the address, and request it again with the endpoint's MAC address
+	UseUnleased                  // assign the IPv6 address without a lease, or a random one of the pool if it is zero
+	UsePlaceholder               // assign an IPv6 address outside the pool
 )
 
 // Answer is the reason why an Ask has brought no address.
@@ -39,7 +41,7 @@ const (
 type Step struct {
 	Action  Action
 	Address netip.Addr
-	Leases  []IdleLease // for Release
+	Leases  []IdleLease // for Release and UseStatic
 	Answer  Answer      // for Ask; the caller sets it afterwards
 }
 
@@ -56,7 +58,7 @@ func Next(q Request, r Records, done []Step) Step {
 		return Step{Action: Deny, Address: fixed}
 	}
 	if r.isStatic(fixed) {
-		return s.clearWayFor(Step{Action: UseStatic, Address: fixed})
+		return Step{Action: UseStatic, Address: fixed, Leases: InTheWay(q, r.Idle)}
 	}
 	switch asked := s.last(Ask); asked.Answer {
 	case NotAsked:
@@ -83,8 +85,8 @@ func (s start) beforeAsking() Step {
 	if s.Outage == KnownOutage && s.mayFallBack() {
 		return Step{Action: UseFallback}
 	}
-	if fixed := s.Fixed(); fixed.IsValid() {
-		return s.clearWayFor(Step{Action: Ask, Address: fixed})
+	if s.Fixed().IsValid() {
+		return s.askForFixed()
 	}
 	return Step{Action: Ask, Address: s.preferred()}
 }
@@ -92,8 +94,8 @@ func (s start) beforeAsking() Step {
 // afterRefusal never makes an address static: the server may hold it for a device that sleeps.
 func (s start) afterRefusal(asked Step) Step {
 	fixed := s.Fixed()
-	if s.count(Release) > 0 && s.count(Ask) < maxReleases {
-		return s.clearWayFor(Step{Action: Ask, Address: fixed})
+	if s.count(Release) > 0 && s.count(Ask) < maxReleases && !s.ShortOfTime {
+		return s.askForFixed()
 	}
 	if a := s.releasedInVain(); a.IsValid() && s.count(Restore) == 0 {
 		return Step{Action: Restore, Address: a}
@@ -107,7 +109,7 @@ func (s start) afterRefusal(asked Step) Step {
 	if !fixed.IsValid() && asked.Address.IsValid() {
 		return Step{Action: Ask}
 	}
-	return Step{Action: Fail}
+	return s.withoutLease(asked.Answer)
 }
 
 // afterSilence releases nothing to make room, because a full server looks like one that is away.
@@ -121,16 +123,33 @@ func (s start) afterSilence(asked Step) Step {
 	if asked.Answer == Silent && s.mayPostpone() { // some servers ignore unknown MAC addresses
 		return Step{Action: Postpone, Address: s.IP}
 	}
-	return Step{Action: Fail}
+	return s.withoutLease(asked.Answer)
 }
 
-// clearWayFor returns a step for the fixed address, or else the release that has to come first.
-func (s start) clearWayFor(step Step) Step {
+// withoutLease ends a request that has got no lease. It prefers a placeholder, because the pool's prefix may be outdated,
+// and the container would get no replies to a source address in it.
+func (s start) withoutLease(answer Answer) Step {
+	refused := answer == Refused || answer == BadOffer
+	switch {
+	case !s.LeaseOptional:
+		return Step{Action: Fail}
+	case s.IP.IsValid() && !refused:
+		return Step{Action: UseUnleased, Address: s.IP}
+	case s.IP.IsValid() && !s.HadIP: // the user must learn that a newly chosen --ip6 is not available
+		return Step{Action: Fail}
+	case s.AcceptsPlaceholder:
+		return Step{Action: UsePlaceholder}
+	}
+	return Step{Action: UseUnleased}
+}
+
+// askForFixed returns the request for the fixed address, or else the release that has to come first.
+func (s start) askForFixed() Step {
 	obstacles := InTheWay(s.Request, s.Idle)
 	if len(obstacles) > 0 && s.count(Release) <= s.count(Ask) {
 		return Step{Action: Release, Leases: obstacles}
 	}
-	return step
+	return Step{Action: Ask, Address: s.Fixed()}
 }
 
 // InTheWay returns the idle leases for which a server would refuse a request's fixed address: another client's lease of
@@ -222,12 +241,14 @@ func (s start) mayReuse(l IdleLease) bool {
 	case bothNumbered && l.Explicit && !fixed.IsValid(): // its own container can start with no other address
 		return false
 	case l.Expired: // RFC 2131, 3.7 forbids this, but Docker starts a container only once
-		return l.HeldAtShutdown && !s.FallbackRefuses && !s.mayFallBack()
+		return l.HeldAtShutdown && !s.FallbackRefuses && !s.fallbackApplies()
 	}
 	return true
 }
 
-func (s start) mayFallBack() bool {
+func (s start) mayFallBack() bool { return s.fallbackApplies() && s.count(UseFallback) == 0 }
+
+func (s start) fallbackApplies() bool {
 	return s.Fallback.IsValid() && (!s.IP.IsValid() || s.Fallback.Contains(s.IP))
 }
 

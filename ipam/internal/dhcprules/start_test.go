@@ -62,9 +62,10 @@ func TestStepsOfRequest(t *testing.T) {
 		"lease of a swarm's slot":  {reserved, Records{Idle: ofSlot}, refused, []Action{Ask, Fail}},
 		"lost release":             {withIP, Records{Idle: idle("web", typed)}, refused, []Action{Release, Ask, Release, Ask}},
 		"mistyped address":         {reserved, Records{Idle: idle("db", old)}, []Answer{Refused, Refused}, []Action{Release, Ask, Release, Ask, Restore, Fail}},
+		"no time to ask again":     {reserved, Records{Idle: idle("db", old), ShortOfTime: true}, refused, []Action{Release, Ask, Restore, Fail}},
 		"running container":        {withIP, Records{InUse: taken, Static: static}, nil, []Action{Deny}},
 		"another's reservation":    {withIP, Records{OfOthers: taken, Idle: idle("web", typed)}, nil, []Action{Deny}},
-		"static address":           {withIP, Records{Static: static, Idle: idle("db", old)}, nil, []Action{Release, UseStatic}},
+		"static address":           {withIP, Records{Static: static, Idle: idle("db", old)}, nil, []Action{UseStatic}},
 		"refused --ip":             {withIP, Records{}, refused, []Action{Ask, Postpone}},
 		"--ip without carrier":     {withIP, Records{}, []Answer{NoCarrier}, []Action{Ask, Fail}},
 		"full server":              {plain, Records{Idle: idle("web", typed)}, silent, []Action{Ask, Fail}},
@@ -79,6 +80,27 @@ func TestStepsOfRequest(t *testing.T) {
 	} {
 		if got := play(c.request, c.records, c.answers); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestMissingIPv6Lease(t *testing.T) {
+	ip6 := netip.MustParseAddr("2001:db8::5")
+	for name, c := range map[string]struct {
+		request Request
+		answer  Answer
+		want    Step
+	}{
+		"weft's driver":     {Request{AcceptsPlaceholder: true}, Silent, Step{Action: UsePlaceholder}},
+		"another driver":    {Request{}, Refused, Step{Action: UseUnleased}},
+		"--ip6, no server":  {Request{IP: ip6, AcceptsPlaceholder: true}, NoCarrier, Step{Action: UseUnleased, Address: ip6}},
+		"new --ip6 refused": {Request{IP: ip6, AcceptsPlaceholder: true}, Refused, Step{Action: Fail}},
+		"old --ip6 refused": {Request{IP: ip6, HadIP: true, AcceptsPlaceholder: true}, Refused, Step{Action: UsePlaceholder}},
+	} {
+		c.request.LeaseOptional = true
+		got := Next(c.request, Records{}, []Step{{Action: Ask, Address: c.request.IP, Answer: c.answer}})
+		if got.Action != c.want.Action || got.Address != c.want.Address {
+			t.Errorf("%s: %+v, want %+v", name, got, c.want)
 		}
 	}
 }
