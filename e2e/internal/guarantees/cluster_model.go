@@ -71,6 +71,7 @@ func clusterConfigOf(network, host string) networkConfig {
 	}
 	switch network {
 	case closedOverlay:
+		c.subnet = fmt.Sprintf("10.%d.0.0/28", number) // so small that a few containers fill the share of a host
 		c.options["policy"] = policyClosed
 		c.options["allow"] = webToDB
 		c.groups = true
