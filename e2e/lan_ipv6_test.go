@@ -38,7 +38,7 @@ func newHomeRouter(t *testing.T) (*harness.Engine, *homeRouter) {
 	e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
 	e.InstallPlugin(t)
 	r := &homeRouter{Machine: e.LAN.Client, dhcp: e.LAN.DHCPHost(t)}
-	r.Net(t, "ip", "addr", "add", internetServer6, "dev", "lo")
+	r.Net(t, "ip", "addr", "add", internetServer6, "dev", "lo", "nodad")
 	r.Serve(t, "tcp:80", "udp:["+internetServer6+"]:53")
 	return e, r
 }
@@ -72,7 +72,7 @@ func (r *homeRouter) serveDHCPv6(t *testing.T, prefixes ...string) {
 func addThreadBorderRouter(t *testing.T, e *harness.Engine, options string) *harness.Machine {
 	t.Helper()
 	m := e.LAN.Station(t, "thread", "198.51.100.77/24")
-	m.Net(t, "ip", "addr", "add", threadDevice, "dev", "lo")
+	m.Net(t, "ip", "addr", "add", threadDevice, "dev", "lo", "nodad")
 	m.Serve(t, "tcp:80", "udp:["+threadDevice+"]:53")
 	m.Radvd(t, "AdvDefaultLifetime 0; route fd00:77::/64 { AdvRouteLifetime 1800; };"+options)
 	return m
