@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 )
 
 func (h *testHost) mustRename(from, to string) {
@@ -111,6 +112,7 @@ func TestRenamedDHCPClientReturnsToItsFirstName(t *testing.T) {
 	l := newRenameHost(t, nil)
 	l.mustRename("old", "second")
 	l.mustRename("second", "third")
+	must(t, dhcpclients.CheckExported(l.clients.Export()))
 	l.mustRename("third", "old")
 	l.restart()
 	l.stopContainers(firstLeased)

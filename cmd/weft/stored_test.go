@@ -408,10 +408,14 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(status.Status{}, "Drift", "Guard", "Unclaimed"),
 		cmpopts.IgnoreFields(status.Network{}, "Name", "Unchecked"),
 		cmpopts.IgnoreFields(status.Endpoint{}, "Container", "State", "Refused"),
-		cmpopts.IgnoreFields(status.Endpoint{}, "PublishedFor"), // Releases up to 1.0.0 do not report it.
 		cmpopts.IgnoreFields(report.Pool{}, "DHCP", "Resting", "Stranded"),
 		cmpopts.IgnoreFields(report.Pool{}, "OtherBlocks"), // They depend on which hosts have exchanged maps so far.
 		cmpopts.IgnoreFields(stock.Status{}, "Trouble"),    // The address server is unreachable in this test.
+		// Releases up to 1.0.0 do not report these.
+		cmpopts.IgnoreFields(status.Endpoint{}, "PublishedFor", "Router"),
+		cmpopts.IgnoreFields(status.Subnet{}, "FollowsRouter"),
+		cmpopts.IgnoreFields(hoststatus.Host{}, "IdleLeases"),
+
 		cmp.FilterPath(func(p cmp.Path) bool { return slices.Contains(left, p.String()) }, cmp.Ignore()),
 	}
 }
