@@ -54,28 +54,35 @@ func (i *IPAM) AdoptHostIdentity(ctx context.Context, other HostIdentity) ([]net
 	if err := i.dhcp.AdoptDUID(ctx, id); err != nil {
 		return nil, err
 	}
-	i.clients.Import(ctx, other.Clients)
-	i.moveChosenMACs(ctx, formerMACs)
-	var outdated []netip.Addr
+	err = i.clients.Import(ctx, other.Clients)
+	i.moveChosenMACs(ctx, formerMACs) // also after a failure: a repeated call no longer knows the former addresses
+	if err != nil {
+		return nil, fmt.Errorf("record the DHCP clients: %w; repeat the command", err)
+	}
+	var inUse []leases.Record
 	for _, table := range i.leaseTables() {
 		table.Lock()
 		for _, l := range table.All() {
-			if !l.OfSlot() && !other.hasClientOf(l.Record, id) {
-				outdated = append(outdated, l.Lease.Address.Addr())
-			}
+			inUse = append(inUse, l.Record)
 		}
 		table.Unlock()
+	}
+	var outdated []netip.Addr
+	for _, l := range inUse {
+		if !l.OfSlot() && !i.hasClientOf(l) {
+			outdated = append(outdated, l.Lease.Address.Addr())
+		}
 	}
 	slices.SortFunc(outdated, netip.Addr.Compare)
 	return outdated, nil
 }
 
-// hasClientOf reports whether the client of a lease belongs to the identity, whose parsed DUID is id.
-func (h HostIdentity) hasClientOf(l leases.Record, id []byte) bool {
-	if !slices.Equal(l.Station.DUID, id) {
+// hasClientOf reports whether the client of a lease belongs to this host's present identity. No pool may be locked.
+func (i *IPAM) hasClientOf(l leases.Record) bool {
+	if !slices.Equal(l.Station.DUID, i.dhcp.DUID()) {
 		return false
 	}
-	clients, listed := h.Clients[leases.NameOf(l.Key)]
-	hasLease := func(c dhcpclients.Exported) bool { return leases.IAID(c.Origin, l.Key) == l.Station.IAID }
-	return !listed || slices.ContainsFunc(clients, hasLease)
+	name := leases.NameOf(l.Key)
+	hasLease := func(c dhcpclients.Client) bool { return leases.IAID(c.Origin, l.Key) == l.Station.IAID }
+	return name == "" || slices.ContainsFunc(i.clients.ClientsOf(name), hasLease)
 }

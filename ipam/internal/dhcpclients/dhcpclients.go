@@ -261,8 +261,15 @@ func dropRetained(c *Client, k space.Pool) {
 // linkOf returns the link on which a client was used last.
 func linkOf(c *Client) string { return space.Pool{Space: c.Space}.DHCP() }
 
-// saveLocked writes those records of names that differ from the disk, and deletes the records of gone.
+// saveLocked is like writeLocked, but only logs a failure.
 func (t *Table) saveLocked(ctx context.Context, names, gone []string) {
+	if err := t.writeLocked(ctx, names, gone); err != nil {
+		t.log.WithError(err).Warn("recording DHCP clients failed; after a restart of the plugin, their containers may get other MAC addresses")
+	}
+}
+
+// writeLocked writes those records of names that differ from the disk, and deletes the records of gone.
+func (t *Table) writeLocked(ctx context.Context, names, gone []string) error {
 	var b store.Batch
 	for _, name := range names {
 		r := t.names[name]
@@ -279,12 +286,13 @@ func (t *Table) saveLocked(ctx context.Context, names, gone []string) {
 		b.Delete = append(b.Delete, prefix+name)
 	}
 	if len(b.Set)+len(b.Delete) == 0 {
-		return
+		return nil
 	}
-	if _, err := t.store.Write(ctx, b); err != nil {
-		t.log.WithError(err).Warn("recording DHCP clients failed; after a restart of the plugin, their containers may get other MAC addresses")
+	_, err := t.store.Write(ctx, b)
+	if err != nil {
 		for _, name := range names {
 			t.names[name].saved = nil
 		}
 	}
+	return err
 }

@@ -58,26 +58,58 @@ func (e Exported) damaged() bool {
 	return !leased(e.Origin) || !leased(e.Space) || slices.Contains(e.Addresses, netip.Addr{})
 }
 
-// Import gives names the clients that they had on another host, in place of this host's. It may be repeated.
-func (t *Table) Import(ctx context.Context, all map[string][]Exported) {
+// Import gives names the clients that they had on another host, in place of this host's. After a rename on either host,
+// two names may claim one client, and would share a MAC address. The name that got it by a rename wins, and this host's
+// if both did. A call may be repeated.
+func (t *Table) Import(ctx context.Context, all map[string][]Exported) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	importedSeeds := map[string]bool{}
 	for name, clients := range all {
-		r := t.recordLocked(name)
-		r.Clients = slices.DeleteFunc(r.Clients, func(c *Client) bool {
-			imported := slices.ContainsFunc(clients, func(e Exported) bool { return e.Origin == c.Origin })
-			return !imported && !leases.IsSlotOrigin(c.Origin)
-		})
 		for _, e := range clients {
-			c := r.withOrigin(e.Origin)
-			if c == nil {
-				c = &Client{Origin: e.Origin, Space: e.Space, Detached: true}
-				r.Clients = append(r.Clients, c)
-			}
-			for _, a := range e.Addresses {
-				noteAddress(c, a)
-			}
+			importedSeeds[seedOf(e.Origin, name)] = true
 		}
 	}
-	t.saveLocked(ctx, slices.Sorted(maps.Keys(all)), nil)
+	renamedHere := map[string]bool{}
+	for name, r := range t.names {
+		if _, imported := all[name]; imported {
+			continue
+		}
+		for _, c := range r.Clients {
+			if c.Origin == seedOf(c.Origin, name) {
+				renamedHere[c.Origin] = true
+			}
+		}
+		r.Clients = slices.DeleteFunc(r.Clients, func(c *Client) bool {
+			return importedSeeds[seedOf(c.Origin, name)] && !renamedHere[c.Origin]
+		})
+	}
+	for name, clients := range all {
+		clients = slices.DeleteFunc(slices.Clone(clients), func(e Exported) bool { return renamedHere[seedOf(e.Origin, name)] })
+		if len(clients) > 0 {
+			t.recordLocked(name).replaceClients(clients)
+		}
+	}
+	return t.writeLocked(ctx, slices.Sorted(maps.Keys(t.names)), nil)
+}
+
+// seedOf returns a text that is the same for a client under each of its names.
+func seedOf(origin, name string) string { return leases.Seed(origin, leases.NameKey(name)) }
+
+// replaceClients replaces the clients that depend on the host's DUID.
+func (r *record) replaceClients(clients []Exported) {
+	r.Clients = slices.DeleteFunc(r.Clients, func(c *Client) bool {
+		imported := slices.ContainsFunc(clients, func(e Exported) bool { return e.Origin == c.Origin })
+		return !imported && !leases.IsSlotOrigin(c.Origin)
+	})
+	for _, e := range clients {
+		c := r.withOrigin(e.Origin)
+		if c == nil {
+			c = &Client{Origin: e.Origin, Space: e.Space, Detached: true}
+			r.Clients = append(r.Clients, c)
+		}
+		for _, a := range e.Addresses {
+			noteAddress(c, a)
+		}
+	}
 }
