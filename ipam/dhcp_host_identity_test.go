@@ -1,6 +1,10 @@
 package ipam
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/weftnet/weft/internal/duid"
+)
 
 func (h *testHost) savedIdentity() HostIdentity {
 	h.tb.Helper()
@@ -69,5 +73,26 @@ func TestAdoptionListsRunningContainerThatLosesItsClient(t *testing.T) {
 	saved.Clients = other.savedIdentity().Clients
 	if outdated, err := l.AdoptHostIdentity(t.Context(), saved); err != nil || len(outdated) != 1 {
 		t.Errorf("%v are outdated, want %s: %v", outdated, firstLeased, err)
+	}
+}
+
+// A disk image is prepared on one board, and used on another.
+func TestDUIDIsDerivedOnceAtFirstUse(t *testing.T) {
+	h := newTestHost(t)
+	derive := func(board string) []byte { return duid.Derive(board, "local", "/var/lib/docker") }
+	bootOn := func(board string) {
+		h.more = func(c *Config) {
+			c.DeriveDUID = func() []byte { return derive(board) }
+		}
+		h.restart()
+	}
+	bootOn("template")
+	h.do("pool local 10.1.0.0/24")
+	want := duid.Format(derive("first"))
+	for _, board := range []string{"first", "first, with another card"} {
+		bootOn(board)
+		if got := h.savedIdentity().DUID; got != want {
+			t.Errorf("%s: %s, want %s", board, got, want)
+		}
 	}
 }

@@ -79,6 +79,8 @@ type Config struct {
 	Tenants func(name string) Networks
 	// DHCP is the client for the DHCP servers of LANs. If it is nil, DHCP is not available.
 	DHCP leases.Servers
+	// DeriveDUID is called when this host first needs a DUID. If it is nil or returns nil, the DUID is random.
+	DeriveDUID func() []byte
 	// PoolUsers counts a tenant's networks that are known to have a subnet from this IPAM, and whose driver checks
 	// [IPAM.LeasePending] for each new endpoint. If it is nil, no lease is pending.
 	PoolUsers func(tenant string, subnet netip.Prefix) int
@@ -217,6 +219,7 @@ func New(c Config) (*IPAM, error) {
 		},
 	})
 	i.dhcp = leases.New(c.DHCP, c.Store, c.Log, i.clock, i.leaseTables)
+	i.dhcp.DeriveDUID = c.DeriveDUID
 	i.pins = pins.New(c.Store, i.dhcp.SameLink)
 	i.clients = dhcpclients.New(c.Store, c.Log, i.clock)
 	i.static = recordtable.New[[]netipx.IPRange](c.Store, staticKeys, i.clock)

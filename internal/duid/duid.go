@@ -3,6 +3,7 @@ package duid
 
 import (
 	"bytes"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
@@ -27,6 +28,13 @@ const (
 func Derive(board, instance, dataRoot string) []byte {
 	sum := sha256.Sum256(fmt.Appendf(nil, "weft DUID\x00%s\x00%s\x00%s", board, instance, dataRoot))
 	return dhcp.DUID([16]byte(sum[:16]))
+}
+
+// Random returns a DUID that no other host has.
+func Random() []byte {
+	var uuid [16]byte
+	_, _ = rand.Read(uuid[:]) // crypto/rand.Read never fails
+	return dhcp.DUID(uuid)
 }
 
 // Format returns a DUID in hexadecimal digits.

@@ -67,6 +67,9 @@ func connectedCards(sys fs.FS) []physicalCard {
 	links, _ := fs.Glob(sys, "class/net/*") // Glob fails only for an invalid pattern
 	for _, link := range links {
 		mac := factoryMAC(sys, link)
+		if own := readSysfs(sys, link+"/bonding_slave/perm_hwaddr"); own != "" && inSysfs(sys, link+"/device") {
+			mac = own // a bond gives all its members one address
+		}
 		if mac == "" || readSysfs(sys, link+"/carrier") != "1" {
 			continue
 		}

@@ -34,6 +34,7 @@ func TestBoardIDUsesFirstConnectedCardAndRealUUID(t *testing.T) {
 		"only a UUID":           {uuid, nil, ""},
 		"no carrier":            {uuid, []card{{"pci0/03", wired.mac, "carrier", "0"}}, ""},
 		"a random MAC address":  {uuid, []card{{"pci0/03", wired.mac, "addr_assign_type", "1"}}, ""},
+		"a member of a bond":    {"", []card{{"pci0/03", added.mac, "bonding_slave/perm_hwaddr", wired.mac}}, "mac " + wired.mac},
 		"QEMU's defaults":       {"", []card{{bus: "pci0/03", mac: qemuDefaultMAC}}, ""},
 	} {
 		sys := fstest.MapFS{"class/dmi/id/product_uuid": {Data: []byte(c.uuid)}}

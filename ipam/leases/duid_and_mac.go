@@ -2,7 +2,6 @@ package leases
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -61,6 +60,9 @@ type Host struct {
 	kept     bool // whether the field duid holds the DUID that is stored on disk
 	last     snapshot
 
+	// DeriveDUID returns the DUID for a host without one. If it is nil or returns nil, the DUID is random.
+	DeriveDUID func() []byte
+
 	duidMu   sync.RWMutex // duidMu guards duid and replaced
 	duid     []byte       // the DUID on disk, or a random one until Identify has run
 	replaced duid.List    // see [Host.Replaced]
@@ -83,11 +85,9 @@ func (h *Host) Total() Counts {
 
 // New returns a host that knows nothing of its servers yet. books returns the lease tables of all pools.
 func New(s Servers, d Disk, log logrus.FieldLogger, now func() time.Time, books func() []*Book) *Host {
-	var uuid [16]byte
-	_, _ = rand.Read(uuid[:]) // crypto/rand.Read never fails
 	return &Host{
 		Servers: s, Asleep: dhcp.Asleep, disk: d, log: log, now: now, books: books,
-		duid: dhcp.DUID(uuid), due: make(chan struct{}, 1), unansweredBy: map[serverGroup]silence{},
+		duid: duid.Random(), due: make(chan struct{}, 1), unansweredBy: map[serverGroup]silence{},
 	}
 }
 
@@ -104,9 +104,7 @@ func (h *Host) Identify(ctx context.Context) error {
 		return err
 	}
 	if stored == nil {
-		err = h.write(ctx, duidKey, h.DUID())
-		h.kept = err == nil
-		return err
+		return h.createDUID(ctx)
 	}
 	replaced, err := h.read(ctx, replacedKey)
 	if err != nil {
@@ -115,6 +113,17 @@ func (h *Host) Identify(ctx context.Context) error {
 	h.setDUID(stored, duid.DecodeList(replaced))
 	h.kept = true
 	return nil
+}
+
+func (h *Host) createDUID(ctx context.Context) error {
+	if h.DeriveDUID != nil {
+		if id := h.DeriveDUID(); id != nil {
+			h.setDUID(id, nil)
+		}
+	}
+	err := h.write(ctx, duidKey, h.DUID())
+	h.kept = err == nil
+	return err
 }
 
 // DUID returns this host's DUID, once [Host.Identify] has run.

@@ -10,7 +10,6 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/overlay"
 )
 
@@ -54,7 +53,7 @@ func checkMachine(ctx context.Context, db *store.Bolt, facts []string, log logru
 	if copied || m.Renew {
 		old, err := overlay.Identity(ctx, db)
 		if err == nil {
-			err = errors.Join(leases.ForgetIdentity(ctx, db, copied), overlay.ForgetIdentity(ctx, db))
+			err = errors.Join(renewDUID(ctx, db, copied), overlay.ForgetIdentity(ctx, db))
 		}
 		if err != nil {
 			return err

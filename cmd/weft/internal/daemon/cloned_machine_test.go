@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"errors"
 	"path/filepath"
 	"testing"
 
@@ -29,11 +28,11 @@ func TestOnlyClonedMachineGetsNewHostID(t *testing.T) {
 		t.Fatal(err)
 	}
 	duid := func() bool {
-		_, err := db.Get(t.Context(), "ipam/duid")
-		if err != nil && !errors.Is(err, store.ErrNotFound) {
+		r, err := db.Get(t.Context(), "ipam/duid")
+		if err != nil {
 			t.Fatal(err)
 		}
-		return err == nil
+		return string(r.Value) == "x"
 	}
 	lease := func() bool {
 		_, err := db.Get(t.Context(), "ipam/lease/x")

@@ -104,9 +104,6 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 	if err != nil {
 		return p, err
 	}
-	if err := deriveDUID(ctx, p.weft, kernel.BoardID(), s); err != nil {
-		return p, fmt.Errorf("derive this host's DUID: %w", err)
-	}
 	if err := checkMachine(ctx, p.weft, kernel.Machine(), log); err != nil {
 		return p, err
 	}
@@ -247,6 +244,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 			return f.Addrs, err
 		},
 		LANInterface: p.kernel.LANInterface,
+		DeriveDUID:   func() []byte { return deriveDUID(kernel.BoardID(), s) },
 		Probe: func(ctx context.Context, link string, a netip.Addr) (string, bool, error) {
 			mac, taken, err := p.kernel.Probe(ctx, link, a)
 			return mac.String(), taken, err

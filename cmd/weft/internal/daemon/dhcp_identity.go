@@ -8,11 +8,12 @@ import (
 	"github.com/weftnet/weft/internal/duid"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam"
+	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/space"
 )
 
 const (
-	// duidKey is the key of the host's DUID. If it is missing, the IPAM creates a random one.
+	// duidKey is the key of the host's DUID. The IPAM creates it when it is first needed.
 	duidKey = "ipam/duid"
 	// formerDUIDsKey is the key of the DUIDs that this state had on other machines. The record exists until the user has
 	// adopted an identity, or decided to keep the new one.
@@ -20,19 +21,25 @@ const (
 	dhcpClientsPrefix = "ipam/dhcp-clients/"
 )
 
-// deriveDUID gives a new installation the DUID of its board, unless board is "". A state with a host ID is not new: if
-// it lacks a DUID, it may have given one up because another host has the same.
-func deriveDUID(ctx context.Context, db *store.Bolt, board string, s Settings) error {
+// deriveDUID returns the DUID of an installation on a board, or nil if board is "".
+func deriveDUID(board string, s Settings) []byte {
 	if board == "" {
 		return nil
 	}
-	for _, key := range []string{hostIDKey, duidKey} {
-		value, err := optionalValue(ctx, db, key)
-		if err != nil || value != "" {
-			return err
-		}
+	return duid.Derive(board, s.instance, dataRoot(s.state))
+}
+
+// renewDUID replaces the DUID of a copy, or at the user's request. The new one is random, because another host may have
+// this board's. Only the copy of a disk without a DUID still derives its own. A call may be repeated.
+func renewDUID(ctx context.Context, db *store.Bolt, copied bool) error {
+	old, err := optionalValue(ctx, db, duidKey)
+	if err != nil || copied && old == "" {
+		return err
 	}
-	return db.Set(ctx, duidKey, duid.Derive(board, s.instance, dataRoot(s.state)))
+	if err := leases.ForgetIdentity(ctx, db, copied); err != nil {
+		return err
+	}
+	return db.Set(ctx, duidKey, duid.Random())
 }
 
 // dataRoot returns the path of Docker's data root within its file system. The service has none, and uses its state

@@ -27,20 +27,23 @@ func storeWithKeys(t *testing.T, keys ...string) *store.Bolt {
 	return db
 }
 
-func TestOnlyNewInstallationDerivesDUID(t *testing.T) {
+func TestDUIDIsDerivedOnlyFromBoard(t *testing.T) {
 	s := Settings{instance: "local", state: "/srv/weft/"}
-	for what, c := range map[string]struct{ board, key, want string }{
-		"a new installation": {"mac 1", instanceKey, string(duid.Derive("mac 1", "local", "/srv/weft"))},
-		"no board":           {"", instanceKey, ""},
-		"an existing DUID":   {"mac 1", duidKey, "x"},
-		"after new-id":       {"mac 1", hostIDKey, ""},
-	} {
-		db := storeWithKeys(t, c.key)
-		if err := deriveDUID(t.Context(), db, c.board, s); err != nil {
+	for board, want := range map[string][]byte{"mac 1": duid.Derive("mac 1", "local", "/srv/weft"), "": nil} {
+		if got := deriveDUID(board, s); !slices.Equal(got, want) {
+			t.Errorf("board %q: %x, want %x", board, got, want)
+		}
+	}
+}
+
+func TestUnusedDiskGetsRandomDUIDOnlyOnRequest(t *testing.T) {
+	for _, copied := range []bool{false, true} {
+		db := storeWithKeys(t)
+		if err := renewDUID(t.Context(), db, copied); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := optionalValue(t.Context(), db, duidKey); err != nil || got != c.want {
-			t.Errorf("%s: %x, want %x: %v", what, got, c.want, err)
+		if got, err := optionalValue(t.Context(), db, duidKey); err != nil || (got == "") != copied {
+			t.Errorf("copied=%v: the DUID is %x: %v", copied, got, err)
 		}
 	}
 }
@@ -53,7 +56,7 @@ func TestMovedDiskReportsUsedDUIDUntilUserDecides(t *testing.T) {
 		poolPrefix + "weft-local,10.0.0.0/24": nil,
 	} {
 		p := components{weft: storeWithKeys(t, duidKey, key)}
-		for _, fact := range []string{"uuid 1", "uuid 2", "uuid 2", "uuid 3"} {
+		for _, fact := range []string{"uuid 1", "uuid 2", "uuid 2"} {
 			if err := checkMachine(t.Context(), p.weft, []string{fact}, log); err != nil {
 				t.Fatal(err)
 			}
