@@ -74,3 +74,18 @@ func TestDividedShareOfEarlierReleaseIsToppedUpAroundKeptAddresses(t *testing.T)
 		checkOwnership(t, all, div24)
 	})
 }
+
+func TestDividedShareLeavesOwnerTheAddressesOfItsRemovedNetwork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSitesAmong(t, 2, 0)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			alpha: addr P 10.44.0.200 for db -> 10.44.0.200/24
+			alpha: free P 10.44.0.200 -> ok
+			alpha: unpool P -> ok
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			part: beta
+			alpha: addr P for db -> 10.44.0.200/24`)
+	})
+}

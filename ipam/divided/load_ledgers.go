@@ -52,6 +52,7 @@ type Config struct {
 	// Auxiliary reports whether an address is set aside by a network with the pool (--aux-address).
 	Auxiliary func(space.Pool, netip.Addr) bool
 	// Kept returns the addresses that this host keeps for the names of a removed network with the pool. It may be nil.
+	// It may be called with the pool locked.
 	Kept func(space.Pool) []netip.Addr
 	// Overlap returns another subnet that this host has in the same space and that overlaps the pool's.
 	Overlap func(space.Pool) (subnet netip.Prefix, ok bool)

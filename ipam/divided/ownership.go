@@ -234,7 +234,11 @@ func (l *Ledger) used(h *ledgerRecord, kept bool) []netip.Addr {
 	if l.pool == nil || h.Left {
 		return nil
 	}
-	return l.pool.Used(l.key.Prefix.Addr().Is4(), kept)
+	list := l.pool.Used(l.key.Prefix.Addr().Is4(), kept)
+	if kept && l.in.Kept != nil {
+		list = append(list, l.in.Kept(l.key)...)
+	}
+	return list
 }
 
 // Owns reports whether this host may assign an address.
