@@ -39,7 +39,7 @@ var (
 		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/dhcp-static/", "ipam/dhcp-mac/", "ipam/dhcp-displaced/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
-	backupBootPrefixes = []string{record.EndpointPrefix, "parts/", "services/"}
+	backupBootPrefixes = []string{record.EndpointPrefix, "gateway/", "parts/", "services/"}
 )
 
 const (
