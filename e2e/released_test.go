@@ -44,6 +44,7 @@ func TestReleased(t *testing.T) {
 		{"engine", released.WriteEngine},
 		{"closed ports", released.WriteClosedPorts},
 		{"identities", released.WriteIdentities},
+		{"LAN changes", released.WriteLANChanges},
 		{"names", released.WriteNames},
 		{"pins", released.WritePins},
 		{"reinstalled", released.WriteReinstalled},

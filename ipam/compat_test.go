@@ -9,3 +9,8 @@ import (
 func TestShutdownRecordStaysCompatible(t *testing.T) {
 	compattest.Stored(t, "ipam/back", shutdownRecord{})
 }
+
+func TestDHCPRecordsStayCompatible(t *testing.T) {
+	compattest.Stored(t, "value of ipam/dhcp-mac", chosenMAC{})
+	compattest.Stored(t, "value of ipam/dhcp-displaced", displacement{})
+}

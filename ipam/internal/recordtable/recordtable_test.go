@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/testutil/compattest"
 )
 
 // memory is a store whose writes fail while err is set.
@@ -56,4 +57,8 @@ func TestFullTableDropsOldestRecordAndMatchesDisk(t *testing.T) {
 	if all := loaded.All(); !maps.Equal(all, table.All()) || len(all) != maxRecords || all["1"] != 0 {
 		t.Errorf("the disk has %d records and the table %d; the oldest is %d", len(all), len(table.All()), all["1"])
 	}
+}
+
+func TestRecordStaysCompatible(t *testing.T) {
+	compattest.Stored(t, "ipam/dhcp-static", record[[]string]{})
 }
