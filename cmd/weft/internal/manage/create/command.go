@@ -115,6 +115,9 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	}
 	err = c.run(ctx, n, list...)
 	if err != nil && !c.olderPlugin && strings.Contains(err.Error(), `option "`+record.OptionFollowRouter) {
+		if n.ipv6 { // It would wait for DHCPv6 leases of the placeholders.
+			return fmt.Errorf("--ipv6: plugin %s is older than this command; upgrade it, or leave --ipv6 out", c.Driver)
+		}
 		c.olderPlugin = true
 		return c.createLAN(ctx, r)
 	}
