@@ -63,7 +63,7 @@ func (d *Driver) joinEndpoint(ctx context.Context, n *network, e *endpoint, sand
 			return err
 		}
 	}
-	if err := d.recordGateway(ctx, n, e); err != nil {
+	if err := d.recordGateway(ctx, e, n.router.Gateway); err != nil {
 		return err
 	}
 	if err := d.enterSandbox(ctx, n, e, sandbox); err != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/weftnet/weft/driver/internal/routerchange"
@@ -66,8 +67,13 @@ func (d *Driver) takeNewRouter(ctx context.Context, n *network, s record.Subnet,
 	if !found.New.IsValid() {
 		return nil
 	}
-	log.Warnf("the LAN's router is now %s; running containers keep the gateway %s until you restart them", found.New, found.Present)
-	return d.updateRouterRecord(ctx, n, func(r *routerchange.Record) { r.Gateway = found.New })
+	return d.updateRouterRecord(ctx, n, func(r *routerchange.Record) {
+		if !r.Follows(false) { // The user has turned it off during the search.
+			return
+		}
+		log.Warnf("the LAN's router is now %s; running containers keep the gateway %s until you restart them", found.New, found.Present)
+		r.Gateway = found.New
+	})
 }
 
 // findRouter collects the facts for [routerchange.Choose], and checks its conditions. No lock is held.
@@ -89,21 +95,37 @@ func (d *Driver) findRouter(ctx context.Context, n *network, s record.Subnet, le
 	if !change.To.IsValid() || d.ownAddress(ctx, change.To) != "" {
 		return none, nil
 	}
-	if change.IfPresentSilent {
+	if change.IfPresentSilent || change.HostOnly && d.isLeasedRouter(n, f.Present) {
 		if answers, err := d.answersARP(ctx, link, f.Present); answers || err != nil {
 			return none, err
 		}
 	}
-	if change.IfItAnswers {
-		if answers, err := d.answersARP(ctx, link, change.To); !answers || err != nil {
-			return none, err
-		}
+	// As its own network's gateway, a container could not start at its address again.
+	if answers, err := d.answersARP(ctx, link, change.To, d.containerMACs(n)...); !answers || err != nil {
+		return none, err
 	}
 	return routerchange.Report{Present: f.Present, New: change.To}, nil
 }
 
-func (d *Driver) answersARP(ctx context.Context, link string, a netip.Addr) (bool, error) {
-	_, answers, err := d.pacedLAN.ProbeOnLAN(ctx, datapath.Probe{Link: link, Addr: a, OwnersOnly: true})
+// isLeasedRouter reports whether the confirmed lease of one of a network's containers names a router. No lock is held.
+func (d *Driver) isLeasedRouter(n *network, router netip.Addr) bool {
+	d.mu.Lock()
+	rec, endpoints := n.rec, n.holding()
+	d.mu.Unlock()
+	return slices.ContainsFunc(endpoints, func(e record.Endpoint) bool { return d.leaseState(rec, e.Addr(record.IPv4)).Router == router })
+}
+
+func (d *Driver) containerMACs(n *network) (list []datapath.MAC) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, e := range n.holding() {
+		list = append(list, e.MAC)
+	}
+	return list
+}
+
+func (d *Driver) answersARP(ctx context.Context, link string, a netip.Addr, ignore ...datapath.MAC) (bool, error) {
+	_, answers, err := d.pacedLAN.ProbeOnLAN(ctx, datapath.Probe{Link: link, Addr: a, OwnersOnly: true, Ignore: ignore})
 	return answers, err
 }
 

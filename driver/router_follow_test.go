@@ -19,6 +19,7 @@ type routerRig struct {
 	devices   map[netip.Addr][]datapath.MAC
 	lease     probehint.LeaseState
 	noCarrier bool
+	onProbe   func(netip.Addr)
 }
 
 func newRouterRig(t *testing.T) *routerRig {
@@ -27,7 +28,12 @@ func newRouterRig(t *testing.T) *routerRig {
 	r.network = net1
 	r.rig = newRigWith(t, func(c *Config) {
 		c.PacedLAN = r
-		c.LeaseState = func(string, netip.Prefix, netip.Addr) probehint.LeaseState { return r.lease }
+		c.LeaseState = func(_ string, _ netip.Prefix, a netip.Addr) probehint.LeaseState {
+			if a != probedAddress.Addr() {
+				return probehint.LeaseState{}
+			}
+			return r.lease
+		}
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"macvlan","parent":"eth0"}`))
 	return r
@@ -38,6 +44,9 @@ func (r *routerRig) ProbeOnLAN(_ context.Context, p datapath.Probe) (datapath.MA
 		return datapath.MAC{}, false, datapath.ErrNotConnected
 	}
 	r.probes = append(r.probes, p)
+	if r.onProbe != nil {
+		r.onProbe(p.Addr)
+	}
 	for _, mac := range r.devices[p.Addr] {
 		if !slices.Contains(p.Ignore, mac) {
 			return mac, true, nil
@@ -49,6 +58,87 @@ func (r *routerRig) ProbeOnLAN(_ context.Context, p datapath.Probe) (datapath.MA
 func (r *routerRig) runContainer() {
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, probedAddress.String(), ""))
 	r.must("Join", joinBody(net1, ep1))
+}
+
+// runStaticContainer starts a second container, which has no lease.
+func (r *routerRig) runStaticContainer() {
+	r.must("CreateEndpoint", createEndpoint(net1, ep2, "10.1.0.77/24", ""))
+	r.must("Join", joinBody(net1, ep2))
+}
+
+func (r *routerRig) follow(t *testing.T, on bool) {
+	t.Helper()
+	if err := r.d.SetFollowRouter(t.Context(), net1, on); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (r *routerRig) wantGateway(t *testing.T, want netip.Addr) {
+	t.Helper()
+	if got := r.d.statusFromMemory().Networks[0].Subnets[0].Gateway; got != want.String() {
+		t.Errorf("gateway %s, want %s", got, want)
+	}
+}
+
+// The replaced router returns as an access point, with its DHCP server still on.
+func TestFormerRouterDoesNotReplaceHostsRouter(t *testing.T) {
+	r := newRouterRig(t)
+	r.follow(t, true)
+	r.host.routers["eth0"] = []netip.Addr{secondRouter}
+	r.runStaticContainer()
+	r.lease.Router = firstRouter
+	r.runContainer()
+	r.wantGateway(t, secondRouter)
+}
+
+// Only the host uses the second router, as for a VPN.
+func TestHostsRouterDoesNotReplaceLeasedRouterThatAnswers(t *testing.T) {
+	r := newRouterRig(t)
+	r.follow(t, true)
+	r.host.routers["eth0"] = []netip.Addr{secondRouter}
+	r.lease.Router = firstRouter
+	r.runContainer()
+	r.runStaticContainer()
+	r.wantGateway(t, firstRouter)
+}
+
+// As the network's gateway, a container that routes for the LAN could not start at its address again.
+func TestContainerDoesNotBecomeRouterOfItsNetwork(t *testing.T) {
+	r := newRouterRig(t)
+	r.follow(t, true)
+	own := probedAddress.Addr()
+	r.host.routers["eth0"] = []netip.Addr{own}
+	r.lease.Router = own
+	r.runContainer()
+	r.devices[own] = []datapath.MAC{r.d.statusFromMemory().Endpoints[0].MAC}
+	r.runStaticContainer()
+	r.wantGateway(t, firstRouter)
+}
+
+func TestFollowRouterOffWinsOverRunningSearch(t *testing.T) {
+	r := newRouterRig(t)
+	r.follow(t, true)
+	r.host.routers["eth0"] = []netip.Addr{secondRouter}
+	r.onProbe = func(a netip.Addr) {
+		if a == secondRouter {
+			r.follow(t, false)
+		}
+	}
+	r.runContainer()
+	r.wantGateway(t, firstRouter)
+}
+
+func TestRestoredContainerShowsNewRouter(t *testing.T) {
+	r := newRouterRig(t)
+	r.runContainer()
+	if err := r.d.AdoptGateway(t.Context(), net1, ep1, secondRouter); err != nil {
+		t.Fatal(err)
+	}
+	r.restart()
+	r.wantGateway(t, secondRouter)
+	if got := r.d.statusFromMemory().Endpoints[0].Router; got != secondRouter {
+		t.Errorf("the container has the gateway %s", got)
+	}
 }
 
 func TestEarlierNetworkFollowsRouterOnlyByCommand(t *testing.T) {

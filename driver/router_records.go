@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/netip"
@@ -66,13 +67,14 @@ func (d *Driver) deleteRouterRecord(ctx context.Context, n *network) error {
 	return d.nets.Delete(ctx, routerPrefix+n.id)
 }
 
-// recordGateway stores the gateway that a joining endpoint gets. The endpoint is locked.
-func (d *Driver) recordGateway(ctx context.Context, n *network, e *endpoint) error {
-	if !n.router.Gateway.IsValid() {
+// recordGateway stores an endpoint's gateway; the zero Addr stands for that of the network's record. The
+// endpoint is locked.
+func (d *Driver) recordGateway(ctx context.Context, e *endpoint, gateway netip.Addr) error {
+	if !gateway.IsValid() {
 		return d.forgetGateway(ctx, e)
 	}
 	d.mu.Lock()
-	e.gateway = n.router.Gateway
+	e.gateway = gateway
 	d.mu.Unlock()
 	return put(ctx, d.eps, gatewayKey(e), e.gateway)
 }
@@ -89,6 +91,28 @@ func (d *Driver) forgetGateway(ctx context.Context, e *endpoint) error {
 	defer d.mu.Unlock()
 	e.gateway = netip.Addr{}
 	return nil
+}
+
+// AdoptGateway records the IPv4 gateway that a restored container has. If that is not the gateway with which the network
+// was created, the network had followed a new router, and does so again.
+func (d *Driver) AdoptGateway(ctx context.Context, networkID, endpointID string, gateway netip.Addr) error {
+	n, rec, err := d.lookupWithRecord(networkID)
+	if err != nil {
+		return err
+	}
+	if s, ok := d.routerSubnet(rec); !ok || !s.Pool.Contains(gateway) || gateway == s.Router() {
+		return nil
+	}
+	err = d.updateRouterRecord(ctx, n, func(r *routerchange.Record) {
+		r.Follow = cmp.Or(r.Follow, new(true))
+		if *r.Follow {
+			r.Gateway = cmp.Or(r.Gateway, gateway)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	return d.withEndpoint(networkID, endpointID, func(_ *network, e *endpoint) error { return d.recordGateway(ctx, e, gateway) })
 }
 
 // replaceGateway puts an endpoint's recorded gateway, if it has one, into the response to Join.

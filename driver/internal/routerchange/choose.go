@@ -15,11 +15,13 @@ type Facts struct {
 	Host    []netip.Addr // the host's default routers on the LAN, the best first
 }
 
-// Change is a new gateway, with the conditions under which it replaces the present one.
+// Change is a new gateway. It replaces the present one only if it answers ARP.
 type Change struct {
 	To netip.Addr
-	// IfItAnswers and IfPresentSilent refer to ARP requests.
-	IfItAnswers, IfPresentSilent bool
+	// IfPresentSilent means that the present gateway stays if it answers too.
+	IfPresentSilent bool
+	// HostOnly means the same, provided that the lease of a running container names the present gateway.
+	HostOnly bool
 }
 
 // Choose returns the zero Change if the gateway stays. Any device can act as a DHCP server, so a lease alone never leads
@@ -31,11 +33,13 @@ func Choose(f Facts) Change {
 		if best < 0 || slices.Contains(f.Host, f.Present) {
 			return Change{}
 		}
-		return Change{To: f.Host[best], IfItAnswers: true} // The host's route may be the outdated one.
+		return Change{To: f.Host[best], HostOnly: true}
 	case f.Leased == f.Present:
 		return Change{}
 	case slices.Contains(f.Host, f.Leased):
 		return Change{To: f.Leased}
+	case f.Leased == f.First && !slices.Contains(f.Host, f.Present): // A second server may have named the present one.
+		return Change{To: f.Leased}
 	}
-	return Change{To: f.Leased, IfItAnswers: true, IfPresentSilent: f.Leased != f.First}
+	return Change{To: f.Leased, IfPresentSilent: true}
 }

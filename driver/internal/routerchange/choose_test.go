@@ -16,14 +16,15 @@ func TestChooseTrustsLeaseOnlyWithSecondSign(t *testing.T) {
 		host   routers
 		want   Change
 	}{
-		"nothing known":         {},
-		"lease is unchanged":    {present, routers{other}, Change{}},
-		"lease and host agree":  {other, routers{other}, Change{To: other}},
-		"lease alone":           {other, routers{present}, Change{To: other, IfItAnswers: true, IfPresentSilent: true}},
-		"first router is back":  {first, nil, Change{To: first, IfItAnswers: true}},
-		"routers are off-link":  {outside, routers{outside}, Change{}},
-		"host alone":            {host: routers{outside, other}, want: Change{To: other, IfItAnswers: true}},
-		"host has both routers": {host: routers{other, present}},
+		"nothing known":          {},
+		"lease is unchanged":     {present, routers{other}, Change{}},
+		"lease and host agree":   {other, routers{other}, Change{To: other}},
+		"lease alone":            {other, routers{present}, Change{To: other, IfPresentSilent: true}},
+		"first router is back":   {first, nil, Change{To: first}},
+		"first one was replaced": {first, routers{present}, Change{To: first, IfPresentSilent: true}},
+		"routers are off-link":   {outside, routers{outside}, Change{}},
+		"host alone":             {host: routers{outside, other}, want: Change{To: other, HostOnly: true}},
+		"host has both routers":  {host: routers{other, present}},
 	} {
 		got := Choose(Facts{Subnet: netip.MustParsePrefix("10.0.0.0/24"), First: first, Present: present, Leased: c.leased, Host: c.host})
 		if got != c.want {

@@ -3,10 +3,13 @@ package restore
 import (
 	"context"
 	"encoding/json"
+	"net/netip"
 	"slices"
 	"testing"
 
 	"github.com/docker/go-plugins-helpers/ipam"
+
+	"github.com/weftnet/weft/internal/engine"
 )
 
 func TestPlaceholderPoolIsRestoredInItsFamily(t *testing.T) {
@@ -39,5 +42,25 @@ func TestPlaceholderPoolIsRestoredInItsFamily(t *testing.T) {
 		if _, err := r.Network(t.Context(), n); err != nil || !slices.Equal(ipv6, c.ipv6) {
 			t.Errorf("%+v: the requests for IPv6 are %v, error %v", c, ipv6, err)
 		}
+	}
+}
+
+func TestContainerWithoutIPv6LeaseDoesNotShowSubnet(t *testing.T) {
+	var n Network
+	for _, a := range []string{"fec0:7766:1::9", "fd00::9"} {
+		n.Containers = append(n.Containers, Container{Endpoint: engine.Endpoint{IPv6: netip.MustParseAddr(a), Bits6: 64}})
+	}
+	if got := n.subnet("::/0"); got != "fd00::/64" {
+		t.Errorf("subnet %s", got)
+	}
+}
+
+func TestDHCPv6PoolIsNotRestoredAsSLAAC(t *testing.T) {
+	r := &Restorer{Call: func(_ context.Context, _ string, _, resp any) error {
+		return json.Unmarshal([]byte(`{"Pool":"fec0:7766:1::/64"}`), resp)
+	}}
+	var undo []func(context.Context) error
+	if _, _, err := r.requestPool(t.Context(), Network{}, engine.Subnet{}, true, true, &undo); err == nil || len(undo) != 1 {
+		t.Errorf("error %v, and %d pools to release", err, len(undo))
 	}
 }

@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/slaac"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -60,6 +62,10 @@ func (r *Restorer) requestPool(
 	*undo = append(*undo, func(ctx context.Context) error {
 		return r.Call(ctx, plugin.PathReleasePool, ipam.ReleasePoolRequest{PoolID: p.PoolID}, &struct{}{})
 	})
+	// A new network would fall back to router advertisements, but the engine keeps using this one's DHCPv6 pool.
+	if subnet, _ := netip.ParsePrefix(p.Pool); req.Pool == "" && slaac.IsPlaceholder(subnet.Addr()) {
+		return "", nil, errors.New("no DHCPv6 server names its IPv6 subnet; check that the server is running")
+	}
 	data = &network.IPAMData{AddressSpace: req.AddressSpace, Pool: p.Pool, Gateway: p.Data[plugin.RequestAddressGateway]}
 	if s.Gateway != "" || data.Gateway == "" && !skips {
 		options := map[string]string{plugin.OptionRequestAddressType: plugin.RequestAddressGateway}
@@ -123,7 +129,7 @@ func (n Network) subnet(s string) string {
 	}
 	for _, c := range n.Containers {
 		for _, a := range c.addrs() {
-			if a.Addr().Is4() == p.Addr().Is4() {
+			if a.Addr().Is4() == p.Addr().Is4() && !slaac.IsPlaceholder(a.Addr()) {
 				return a.Masked().String()
 			}
 		}

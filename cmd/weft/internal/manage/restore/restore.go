@@ -101,6 +101,7 @@ type Driver interface {
 	Unchecked(ctx context.Context, endpoints []string) (bool, error)
 	Uncheck(ctx context.Context, network string) error
 	Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sandbox string) error
+	AdoptGateway(ctx context.Context, network, endpoint string, gateway netip.Addr) error
 	// Publish opens the ports in the options that are still closed, and returns a line for each renumbered port. exit
 	// is set if this endpoint has the container's default route.
 	Publish(ctx context.Context, req plugin.ProgramExternalRequest, exit bool) (changed []string, err error)
@@ -183,6 +184,10 @@ func (r *Restorer) restoreRecords(ctx context.Context, d Driver, n Network) (res
 			continue
 		}
 		res.Running++
+		gateway, _ := netip.ParseAddr(c.Gateway4) // A container may have none.
+		if err := d.AdoptGateway(ctx, n.ID, c.ID, gateway); err != nil {
+			res.Failed = append(res.Failed, fmt.Sprintf("container %s: %v; then type docker restart %[1]s", c.Name, err))
+		}
 		changed, err := d.Publish(ctx, plugin.ProgramExternalRequest{NetworkID: n.ID, EndpointID: c.ID, Options: options}, c.Exit)
 		if err != nil {
 			res.Failed = append(res.Failed, fmt.Sprintf("container %s: %v; the container runs on without its ports that were closed; "+

@@ -92,6 +92,8 @@ func (f *fake) Adopt(_ context.Context, req plugin.CreateEndpointRequest, sandbo
 	return nil
 }
 
+func (f *fake) AdoptGateway(context.Context, string, string, netip.Addr) error { return nil }
+
 func (f *fake) PoolID(req ipam.RequestPoolRequest, _ []netip.Addr) (string, error) {
 	if f.refuse == "PoolID" {
 		return "", errors.New("refused")
