@@ -48,7 +48,7 @@ func TestCommandsValidateArgumentsAndPrintUsage(t *testing.T) {
 		{"status -watch", 2, "", "unknown shorthand flag"},
 		{"status -h", 0, "--socket", ""},
 		{"serve -h", 0, "--pools", ""},
-		{"address", 2, "", "choose from reserve, forget, release, takeover, history"},
+		{"address", 2, "", "choose from reserve, static, forget, release, takeover, history"},
 		{"address unpin web", 2, "", "write weft address pin --undo"},
 		{"address keep web", 2, "", "address keep: unknown; choose from reserve"},
 		{"address reserve web", 2, "", "write weft address reserve NAME ADDRESS [MAC]"},

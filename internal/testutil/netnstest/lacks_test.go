@@ -130,6 +130,8 @@ func TestOnlyApprovedFilesSkipTests(t *testing.T) {
 		"e2e/guarantees_test.go":                       "each way needs Docker 29 or 20.10, and make test-all runs both",
 		"e2e/swarm_returning_node_test.go":             "it needs Docker 29, with which make test-all runs it",
 		"e2e/bystander_test.go":                        "it needs Docker 29, with which make test-all runs it",
+		"e2e/rename_test.go":                           "it needs Docker 29, with which make test-all runs it",
+		"e2e/host_identity_test.go":                    "it needs Docker 29, with which make nightly runs it",
 		"e2e/neutron_test.go":                          "it needs Docker 28 or later, and make nightly runs it with 29",
 		"e2e/released_test.go":                         "make released runs it",
 		"e2e/endpoint_sysctls_test.go":                 "Docker before 27 has no sysctls for an endpoint",
