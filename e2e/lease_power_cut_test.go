@@ -5,6 +5,8 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,6 +48,32 @@ func TestUnexpiredLeasesAreReusedAfterPowerCut(t *testing.T) {
 		}
 		return nil
 	})
+	e.RemoveAll(t)
+	e.CheckClean(t)
+}
+
+// TestLateRouterWithPingCheckConfirmsAddress has a router that returns without its leases, with dnsmasq's defaults. It pings
+// the address before it offers it, and the container answers.
+func TestLateRouterWithPingCheckConfirmsAddress(t *testing.T) {
+	harness.OnlyNightly(t, "a late router that pings")
+	t.Parallel()
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	s := e.LAN.DHCPHost(t)
+	e.LeaseNetwork(t, "lan", "lan0", append(onMacvlan, "--subnet", lan4)...)
+	address := runLeased(t, e, s, "web", "lan").IPAddress
+
+	s.Stop()
+	e.Boot(t)
+	e.WaitPlugin(t)
+	e.Must(t, "start", "web")
+	if err := os.Remove(s.File("leases")); err != nil {
+		t.Fatal(err)
+	}
+	s.Args = slices.DeleteFunc(s.Args, func(arg string) bool { return arg == "--no-ping" || arg == "--dhcp-authoritative" })
+	s.Start(t)
+	s.Has(t, address)
+	checkNoErrorInPS(t, e)
 	e.RemoveAll(t)
 	e.CheckClean(t)
 }

@@ -100,6 +100,9 @@ func (c *Client) AcquireAfter(ctx context.Context, link string, s Identity, want
 	tried := map[netip.Addr]bool{}
 	for round := 1; ; round++ {
 		offer, err := x.best(want)
+		if err != nil && s.Running && want.Is4() {
+			return x.requestDespitePingCheck(ctx, s, want, err, first)
+		}
 		if err != nil {
 			return Lease{}, err
 		}

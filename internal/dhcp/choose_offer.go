@@ -32,6 +32,9 @@ const (
 func (x *exchange) anyOffer(want netip.Addr) func(serverReply) (bool, error) {
 	return func(a serverReply) (bool, error) {
 		switch {
+		case a.verdict == refused && x.running && want.Is4(): // the reply to avoidPingCheck
+			x.ignore(a.lease, "which offers no address")
+			return false, nil
 		case a.verdict == refused && a.lease.Server.IsValid(): // a DHCPv4 server may refuse only a DHCPREQUEST, not a DHCPDISCOVER
 			x.ignored = fmt.Sprintf("a refusal of server %s before anything was asked of it: %s", a.lease.Server, cmp.Or(a.reason, "without a reason"))
 			return false, nil
@@ -122,13 +125,13 @@ func (x *exchange) refusal(what string, by Lease, reason string) error {
 	if reason != "" {
 		reason = ": " + reason
 	}
-	return &refusalError{fmt.Errorf("%s on %s is %w %s%s", what, x.link, ErrRefused, by.server(), reason), by.server()}
+	return &refusalError{fmt.Errorf("%s on %s is %w %s%s", what, x.link, ErrRefused, by.server(), reason), by}
 }
 
-// refusalError is an [ErrRefused] with the server that has refused.
+// refusalError is an [ErrRefused] with the reply of the server that has refused.
 type refusalError struct {
 	error
-	server string
+	reply Lease
 }
 
 func (e *refusalError) Unwrap() error { return e.error }
@@ -136,7 +139,7 @@ func (e *refusalError) Unwrap() error { return e.error }
 // RefusedByGrantor reports whether an error is a refusal by the server that has granted a lease.
 func RefusedByGrantor(err error, l Lease) bool {
 	refusal, ok := errors.AsType[*refusalError](err)
-	return ok && refusal.server == l.server()
+	return ok && refusal.reply.server() == l.server()
 }
 
 // timeoutError returns the error for a timeout. If the caller has canceled the call, the error wraps context.Canceled

@@ -32,6 +32,8 @@ type Identity struct {
 	Gone bool `json:"-"`
 	// Idle marks a client whose container is stopped. Its MAC address is the source only if snooping is known to require it.
 	Idle bool `json:"-"`
+	// Running marks a client whose container already has the requested address, and so answers a server's ping check.
+	Running bool `json:"-"`
 }
 
 // DUID returns the DUID of a host with this UUID (RFC 6355).

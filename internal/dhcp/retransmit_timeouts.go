@@ -33,6 +33,7 @@ type exchange struct {
 	conn    *socket
 	senders []sender // the preferred one first
 	probe   bool     // see Identity.Probe
+	running bool     // see Identity.Running
 	attempt int      // the number of times that the current request was repeated
 	ignored string   // a description of the last unsuitable reply, and why it was ignored
 	heard   []Server // the servers that have made an offer
@@ -41,7 +42,7 @@ type exchange struct {
 // open creates an exchange, in the calling thread's network namespace. patient means that it waits
 // for a link that is not usable yet.
 func (c *Client) open(ctx context.Context, link string, s Identity, within netip.Prefix, patient bool) (*exchange, error) {
-	x := &exchange{client: c, link: link, within: within, waits: c.waits, probe: s.Probe}
+	x := &exchange{client: c, link: link, within: within, waits: c.waits, probe: s.Probe, running: s.Running}
 	if x.waits == nil {
 		x.waits = waits
 	}
@@ -108,6 +109,9 @@ func (x *exchange) roundTrip(k kind, about Lease, accept func(serverReply) (bool
 		}
 		if err := x.conn.until(x.ctx, until); err != nil {
 			return Lease{}, x.timeoutError()
+		}
+		if err := x.avoidPingCheck(k, about); err != nil {
+			return Lease{}, err
 		}
 		if err := x.send(x.activeSenders(), k, about); err != nil {
 			return Lease{}, err

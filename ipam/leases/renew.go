@@ -154,6 +154,7 @@ func (b *Book) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 	had, client, again := l.Lease, l.Station, l.forgotten || l.refused
 	unconfirmed := l.unconfirmed
 	b.Unlock()
+	client.Running = true
 	age := b.host.now().Sub(had.Granted)
 	var silence error
 	anyServer := age >= had.Rebind
