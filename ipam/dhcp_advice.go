@@ -35,11 +35,12 @@ func (q *leaseRequest) advise(lan lanRecords) error {
 	case q.ownMAC != [6]byte{}:
 		return adviseOnRefusedMAC(q.failure, fixed, q.record.Station.MAC)
 	}
-	return fmt.Errorf("%w; if it reserves %s for a MAC address, run `weft address reserve CONTAINER %[2]s MAC`", adviseStatic(q.failure, fixed), fixed)
+	return fmt.Errorf("%w; if the server reserves %s for a MAC address, run `weft address reserve CONTAINER %[2]s MAC`",
+		adviseStatic(q.failure, fixed), fixed)
 }
 
 func adviseStatic(refusal error, a netip.Addr) error {
-	return fmt.Errorf("%w; if the address is outside the server's range, run `weft address static %s`", refusal, a)
+	return fmt.Errorf("%w; another device may have leased the address; if it is outside the server's range, run `weft address static %s`", refusal, a)
 }
 
 func adviseOnRefusedMAC(refusal error, a netip.Addr, mac [6]byte) error {

@@ -18,7 +18,8 @@ func TestOnlyDeclaredAddressesAreStatic(t *testing.T) {
 	l := newDHCPHost(t, map[string]string{"dhcp_fallback": "10.77.0.241-244"})
 	l.server.leases[netip.MustParseAddr(secondLeased)] = serverLease{foreignClient, l.clock.Add(time.Hour)} // a sleeping phone
 	l.runService("db", "", firstLeased)
-	l.startContainer("db", outside, "error: refused by DHCP server; if the address is outside the server's range, run `weft address static 10.77.0.20`")
+	l.startContainer("db", outside, "error: refused by DHCP server; another device may have leased the address; "+
+		"if it is outside the server's range, run `weft address static 10.77.0.20`")
 	l.orderSays(staticOrder("10.77.0.2", "10.77.0.49"), "is static")
 	l.startContainer("db", outside, outside)
 	l.startContainer("web", outside, "error: address 10.77.0.20 of pool 10.77.0.0/24 is in use")

@@ -98,7 +98,7 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	l.release(pool, a)
 	a = l.request(pool, "10.77.0.33", "")
 	_, refusal = endpoint(a, "")
-	l.contains("asked for by number alone", refusal, "if it reserves 10.77.0.33 for a MAC address, run `weft address reserve")
+	l.contains("asked for by number alone", refusal, "if the server reserves 10.77.0.33 for a MAC address, run `weft address reserve")
 	l.release(pool, a)
 	a = l.request(pool, "10.77.0.33", "")
 	id, refusal := endpoint(a, known)
