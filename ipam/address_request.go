@@ -370,6 +370,9 @@ func (p *pool) refuse(r addressRequest) error {
 	if a, ok := p.Next(addressRequest{id: r.id, blocks: r.blocks, static: r.static, auxiliary: r.auxiliary, pinned: r.pinned}.search(), time.Time{}); ok {
 		free = "next free is " + a.String()
 	}
+	if p.DHCP() != "" { // only the server knows which addresses are free
+		free = "choose another"
+	}
 	why := "is in use"
 	if p.IsGateway(r.want) {
 		why = "is in use by the gateway"
