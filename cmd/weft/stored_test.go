@@ -203,6 +203,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"f7c106b/lan-changes"},
 		{"e9ad47f/pins"},
 		{"f91ce34/peers-a", "f91ce34/peers-b", "f91ce34/peers-joined"}, {"f91ce34/left"},
 		{"f91ce34/swarm-manager", "f91ce34/swarm-worker"}, {"f91ce34/swarm-lan"},
@@ -393,6 +394,9 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 	if !slices.ContainsFunc(was.Endpoints, func(e status.Endpoint) bool { return len(e.AllowedAddrs) > 0 }) { // Release b31ba8b did not have AllowedAddrs.
 		left = append(left, "Status.Endpoints.AllowedAddrs")
 	}
+	if !slices.ContainsFunc(was.Endpoints, func(e status.Endpoint) bool { return e.Router.IsValid() }) { // Release e9ad47f did not have these.
+		left = append(left, "Status.Endpoints.Router", "Status.Networks.Subnets.FollowsRouter", "IdleLeases")
+	}
 	if reboot {
 		left = append(left, "Status.Endpoints", "Status.Networks.Endpoints")
 	}
@@ -411,10 +415,8 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(report.Pool{}, "DHCP", "Resting", "Stranded"),
 		cmpopts.IgnoreFields(report.Pool{}, "OtherBlocks"), // They depend on which hosts have exchanged maps so far.
 		cmpopts.IgnoreFields(stock.Status{}, "Trouble"),    // The address server is unreachable in this test.
-		// Releases up to 1.0.0 do not report these.
-		cmpopts.IgnoreFields(status.Endpoint{}, "PublishedFor", "Router"),
-		cmpopts.IgnoreFields(status.Subnet{}, "FollowsRouter"),
-		cmpopts.IgnoreFields(hoststatus.Host{}, "IdleLeases"),
+		// Releases up to 1.0.0 do not report it.
+		cmpopts.IgnoreFields(status.Endpoint{}, "PublishedFor"),
 
 		cmp.FilterPath(func(p cmp.Path) bool { return slices.Contains(left, p.String()) }, cmp.Ignore()),
 	}
