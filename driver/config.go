@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/lease"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/listing"
@@ -230,7 +231,7 @@ func New(c Config) (*Driver, error) {
 		links: c.Links, pacedLAN: c.PacedLAN, reconcileDue: make(chan struct{}, 1),
 		removeSubInterface: c.RemoveSubInterface, ownershipDue: make(chan struct{}, 1),
 		hasAddress: c.HasAddress, hostName: c.HostName, lan: c.Host, cluster: c.Cluster, swarm: c.Swarm, egress: c.Egress,
-		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: time.Now, started: time.Now(),
+		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: clock.Now, started: clock.Now(),
 		networks: map[string]*network{}, siblings: map[string][]*endpoint{}, lingers: map[datapath.MAC]time.Time{},
 		announcements: make(chan announcement, maxAnnouncements), deletions: make(chan deletion, maxDeletions),
 		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1),

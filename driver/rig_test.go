@@ -41,7 +41,7 @@ type rig struct {
 	host    *fakeHost
 	cluster *fakeCluster // cluster is set by newSpanningRig.
 	faults  *faults
-	clock   *clock
+	clock   *fakeClock
 	log     *logtest.Hook
 	logger  *logrus.Logger
 
@@ -84,7 +84,7 @@ func (r *rig) boot() {
 	r.t.Helper()
 	r.faults = &faults{}
 	r.kernel = newFakeKernel(r.faults)
-	r.clock = &clock{at: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
+	r.clock = &fakeClock{at: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	r.host = newFakeHost(r.kernel, 1450)
 	r.host.card(datapath.LinkFacts{Name: "eth0", Up: true, MTU: 1500, MAC: datapath.MAC{2, 0, 0, 0, 0, 1},
 		Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.10/24"), netip.MustParsePrefix("fd00:1::10/64")}})

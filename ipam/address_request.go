@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/ipam/book"
@@ -330,7 +331,7 @@ func (i *IPAM) assignExplicit(ctx context.Context, p *pool, r addressRequest) (a
 			continue
 		case b == nil && p.Taken(r.want) && !p.heldRemotely(r.want):
 			if p.Confirm(r.want) || shared || r.kind == book.Gateway && p.Router(r.want) {
-				p.Assign(r.want, time.Now())
+				p.Assign(r.want, clock.Now())
 				p.mu.Unlock()
 				return true, nil
 			}
@@ -426,7 +427,7 @@ func (i *IPAM) writeAddress(ctx context.Context, p *pool, a netip.Addr, r addres
 		if r.kind == book.Gateway && err == nil {
 			p.SetGateway(a, rev)
 		} else if err == nil {
-			p.Assign(a, time.Now())
+			p.Assign(a, clock.Now())
 		}
 		p.claims.Wrote(a, r.kind, rev, err)
 		p.endWrite(a, b)

@@ -12,6 +12,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"go4.org/netipx"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/ipam/claims"
 	"github.com/weftnet/weft/ipam/disk"
 	"github.com/weftnet/weft/ipam/divided"
@@ -195,7 +196,7 @@ func New(c Config) (*IPAM, error) {
 	}
 	i := &IPAM{
 		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, led: c.Led,
-		probe: c.Probe, log: c.Log, now: time.Now,
+		probe: c.Probe, log: c.Log, now: clock.Now,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, kept: keptnames.New(c.Store),
 		networks: c.networks(), tenants: c.Tenants, poolUsers: c.PoolUsers, acceptsPlaceholder: c.AcceptsPlaceholder,

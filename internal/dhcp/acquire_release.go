@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -135,7 +136,7 @@ func (c *Client) Extend(ctx context.Context, link string, s Identity, l Lease) (
 		return Lease{}, err
 	}
 	defer x.close()
-	if time.Since(l.Granted) < l.Rebind {
+	if clock.Now().Sub(l.Granted) < l.Rebind {
 		return x.roundTrip(renew, l, x.replyTo(l, true))
 	}
 	return x.roundTrip(rebind, l, x.replyTo(l, false))

@@ -9,6 +9,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/space"
@@ -118,7 +119,7 @@ func (d Disk) DeletePool(ctx context.Context, k space.Pool) error {
 
 // PutAddress writes the record of an address, and returns its revision.
 func (d Disk) PutAddress(ctx context.Context, k space.Pool, a netip.Addr, as book.Kind, name string, beside store.Batch) (uint64, error) {
-	return d.put(ctx, AddressKey(k, a), Address{Version: store.RecordVersion, Kind: as, Name: name, Created: time.Now().UTC()}, beside)
+	return d.put(ctx, AddressKey(k, a), Address{Version: store.RecordVersion, Kind: as, Name: name, Created: clock.Now().UTC()}, beside)
 }
 
 // DeleteAddress deletes the record of an address.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/supervise"
 )
@@ -46,7 +47,7 @@ func (h *Host) Run(ctx context.Context) error {
 	for {
 		var due <-chan time.Time
 		if at, ok := h.Next(); ok {
-			due = time.After(min(time.Until(at), resumeCheckInterval))
+			due = clock.After(min(at.Sub(clock.Now()), resumeCheckInterval))
 		}
 		select {
 		case <-ctx.Done():

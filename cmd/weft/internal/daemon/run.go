@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/logs"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/supervise"
@@ -46,6 +47,7 @@ type Process struct {
 
 // Run runs the plugin. It returns when ctx ends, or if it cannot listen.
 func Run(ctx context.Context, p Process, s Settings) error {
+	clock.FollowOffset(p.Env(clock.OffsetVariable))
 	s.normalize()
 	s.ignoredLines = p.ignoredSettingLines()
 	chosen := s.state != ""
