@@ -69,7 +69,17 @@ func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) 
 	if n == nil {
 		return nil
 	}
+	if n.traits.Parent && !t.driver.findsParent(ctx, n) {
+		return nil // Another card may have the parent's name. CreateEndpoint waits for the parent, and probes.
+	}
 	return t.driver.probeOrDefer(ctx, n, a)
+}
+
+// findsParent lets a network follow its parent, which may have been renamed a moment ago. It reports false if the parent is
+// known to be missing.
+func (d *Driver) findsParent(ctx context.Context, n *network) bool {
+	_, at, err := d.followParent(ctx, n, d.hostLinks(ctx))
+	return err != nil || at.Lowest != ""
 }
 
 // probeOrDefer probes for an address request. If the call runs out of time, as after the wait for a silent DHCP server,
@@ -103,6 +113,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	d.mu.Lock()
 	link := n.probeLink()
 	lan := n.lanLink()
+	rec := n.rec
 	probed := d.recentlyProbedLocked(link, a)
 	due := cmp.Or(n.deferredProbes[a], deadline)
 	delete(n.deferredProbes, a)
@@ -113,7 +124,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	if link == "" || probed {
 		return nil
 	}
-	holder, taken, err := d.sendProbe(ctx, n, datapath.Probe{Link: link, Addr: a, Due: due})
+	holder, taken, err := d.sendProbe(ctx, n, datapath.Probe{Link: link, Addr: a, Due: due, Leaseholder: d.leaseState(rec, a).MAC})
 	if taken {
 		if name := d.ownAddress(ctx, a); name != "" {
 			return fmt.Errorf("address %s is this host's own, on %s; choose another", a, name)

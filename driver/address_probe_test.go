@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/driver/internal/knownaddrs"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/probehint"
@@ -143,6 +144,16 @@ func TestLateReplyIsConflictUntilWholeProbePasses(t *testing.T) {
 	}
 	if got := endpoint().Conflicts; got != nil {
 		t.Errorf("conflicts after a whole probe: %v", got)
+	}
+}
+
+func TestUnfinishedProbeEndsEarlierConflict(t *testing.T) {
+	var table knownaddrs.Table
+	key := knownaddrs.Key{Link: "eth0", Addr: probedAddress.Addr()}
+	table.LateReply(key, datapath.MAC{2, 0x11}, time.Now())
+	table.Failed(key, time.Now())
+	if _, found := table.Conflict(key); found || !table.Unfinished(key) {
+		t.Error("the next container inherits the conflict, and gets no second probe")
 	}
 }
 

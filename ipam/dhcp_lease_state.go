@@ -19,6 +19,7 @@ func (i *IPAM) LeaseState(lan string, prefix netip.Prefix, a netip.Addr) (s prob
 		return s
 	}
 	s.InDoubt = l.Unconfirmed() || l.Trouble != ""
+	s.MAC = l.Station.MAC
 	s.Refused = l.Refused()
 	s.GatewayFromServer = len(p.Gateways()) == 0 // the engine requests only a gateway that did not come with the pool
 	if !s.InDoubt {

@@ -21,6 +21,9 @@ type Probe struct {
 	// not count. Nor do the frames of the MAC addresses in Ignore.
 	OwnersOnly bool
 	Ignore     []MAC
+	// Leaseholder is the container's MAC address, if that has leased Addr. A router may answer ARP for its clients, so a
+	// reply in that name counts only if the frame comes from there too.
+	Leaseholder MAC
 	// Background makes the probe wait for all containers that are starting.
 	Background bool
 	// LateReply, if set, is called for each reply that comes after the address was found free. The container's own frames

@@ -84,7 +84,9 @@ func (t *Table) Passed(k Key, now time.Time) {
 func (t *Table) Failed(k Key, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.changeLocked(k, now).failed = true
+	e := t.changeLocked(k, now)
+	e.failed = true
+	e.conflict = datapath.MAC{} // That was the conflict of an earlier container.
 }
 
 // LateReply records a reply that came after a probe, and reports whether it shows a new conflict.

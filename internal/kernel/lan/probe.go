@@ -45,6 +45,7 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 		frames = []frameKind{backgroundProbe, backgroundProbe, backgroundProbe}
 	}
 	q.ignored = p.Ignore
+	q.leaseholder = p.Leaseholder
 	claim := q.claim
 	if p.OwnersOnly {
 		claim = q.lateClaim
@@ -75,13 +76,14 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 
 // prober is one probe, with its own socket.
 type prober struct {
-	addr    netip.Addr
-	own     datapath.MAC // the MAC address of the probing link
-	ignored []datapath.MAC
-	request []byte
-	to      *unix.SockaddrLinklayer
-	file    *os.File // the socket is non-blocking, so waiting occupies no thread
-	conn    syscall.RawConn
+	addr        netip.Addr
+	own         datapath.MAC // the MAC address of the probing link
+	ignored     []datapath.MAC
+	leaseholder datapath.MAC
+	request     []byte
+	to          *unix.SockaddrLinklayer
+	file        *os.File // the socket is non-blocking, so waiting occupies no thread
+	conn        syscall.RawConn
 }
 
 // newProber opens the socket in the calling thread's network namespace.

@@ -13,7 +13,9 @@ import (
 // which some switches and access points send back.
 func (q *prober) claim(b []byte, from datapath.MAC) (a netip.Addr, holder datapath.MAC) {
 	if q.addr.Is4() {
-		if m, ok := parseARP(b); ok && m.sender != q.own {
+		m, ok := parseARP(b)
+		byProxy := m.sender == q.leaseholder && from != m.sender
+		if ok && m.sender != q.own && !byProxy {
 			return m.claimed(), m.sender
 		}
 	} else if m, ok := parseNeighbor(b); ok && from != q.own {

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/internal/datapath"
 )
 
 // frame parses a hex dump with spaces.
@@ -165,6 +167,24 @@ func TestLateConflictIgnoresProbesAndProxies(t *testing.T) {
 		q := &prober{addr: c.a, own: mac(1)}
 		if got, _ := q.lateClaim(c.packet, device); (got == c.a) != c.want {
 			t.Errorf("%s for %s: claims %s, want a conflict: %t", c.name, c.a, got, c.want)
+		}
+	}
+}
+
+func TestProbeIgnoresProxyARPForLeaseholder(t *testing.T) {
+	container, router, phone := datapath.MAC{2, 1}, datapath.MAC{2, 2}, datapath.MAC{2, 3}
+	q := &prober{addr: netip.MustParseAddr("192.0.2.7"), leaseholder: container}
+	for name, c := range map[string]struct {
+		sender, from datapath.MAC
+		taken        bool
+	}{
+		"the router for the container": {container, router, false},
+		"the router for a phone":       {phone, router, true},
+		"a twin on another host":       {container, container, true},
+	} {
+		reply := frame(t, "0001080006040002"+hex.EncodeToString(c.sender[:])+"c0000207"+"02090000000000000000")
+		if a, _ := q.claim(reply, c.from); a.IsValid() != c.taken {
+			t.Errorf("%s: taken is %t", name, !c.taken)
 		}
 	}
 }

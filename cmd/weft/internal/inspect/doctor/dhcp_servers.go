@@ -31,7 +31,7 @@ func findDHCPServers(ctx context.Context, h hoststatus.Host) (map[string][]dhcp.
 		if p.DHCP == nil || strings.Contains(p.Pool, ":") {
 			continue
 		}
-		if link := presentLink(h, p.DHCP.Link, p.Pool); !slices.Contains(links, link) {
+		if link := presentLink(h, p.DHCP.Link, p.Pool); !slices.Contains(links, link) && !namesOtherCard(h, link) {
 			links = append(links, link)
 		}
 	}
@@ -46,6 +46,13 @@ func findDHCPServers(ctx context.Context, h hoststatus.Host) (map[string][]dhcp.
 	behindSnooping, again := searchLinks(ctx, silent, asHost)
 	maps.Copy(byLink, behindSnooping)
 	return byLink, errors.Join(err, again)
+}
+
+// namesOtherCard reports whether a parent is missing, and its name leads to another segment.
+func namesOtherCard(h hoststatus.Host, link string) bool {
+	return slices.ContainsFunc(h.Networks, func(n status.Network) bool {
+		return strings.HasPrefix(n.Warning, "parent "+link+" does not exist, and another card")
+	})
 }
 
 // passesSnooping reports whether the plugin may request leases on a link from the MAC addresses of containers.
