@@ -125,6 +125,18 @@ func (i *IPAM) endIdle(ctx context.Context, l idleLease) {
 	i.clients.ForgetIdleLease(ctx, l.name(), l.from.Space, l.Address)
 }
 
+// forgetInRemovedNetworks deletes the idle leases that removed networks have left of an address that is assigned anew,
+// also under a former name of the link.
+func (i *IPAM) forgetInRemovedNetworks(ctx context.Context, p *pool, a netip.Addr) {
+	for k, records := range i.clients.IdleLeases() {
+		for _, r := range records {
+			if r.Lease.Address.Addr() == a && i.leadsToLANOf(ctx, k.DHCP(), p) {
+				i.clients.ForgetIdleLease(ctx, leases.NameOf(r.Key), k.Space, a)
+			}
+		}
+	}
+}
+
 // restoreIdle requests an idle lease again that was released in vain.
 func (i *IPAM) restoreIdle(ctx context.Context, p *pool, a netip.Addr) {
 	ctx, cancel := context.WithTimeout(ctx, idleRequestTime)

@@ -25,6 +25,11 @@ func (i *IPAM) ask(ctx context.Context, q *leaseRequest, want netip.Addr) (netip
 		if err := i.rejectReservedOffer(ctx, q, offer); err != nil {
 			return err
 		}
+		if !want.IsValid() {
+			if err := i.rejectDeclinedOffer(ctx, q, offer); err != nil {
+				return err
+			}
+		}
 		return i.holdOffer(ctx, q, offer)
 	})
 	if err == nil {

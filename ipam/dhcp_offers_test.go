@@ -218,6 +218,21 @@ func TestOfferedAddressUsedOnLANIsDeclinedOnce(t *testing.T) {
 	}
 }
 
+func TestRepeatedOfferOfDeclinedAddressIsSetAside(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	taken := netip.MustParseAddr(firstLeased)
+	l.networks.CheckFree = func(_ context.Context, _ netip.Prefix, a netip.Addr) error {
+		if a == taken {
+			return errors.New("a printer has it")
+		}
+		return nil
+	}
+	l.startContainer("a", "", secondLeased)
+	delete(l.server.leases, taken) // the server forgets the DHCPDECLINE
+	l.startContainer("b", "", "10.77.0.102")
+	l.wantAtServer(secondLeased, "10.77.0.102")
+}
+
 func TestOfferOfHostsOwnAddressIsNamedInError(t *testing.T) {
 	l := newDHCPHost(t, nil)
 	l.server.alwaysOffered = netip.MustParseAddr("10.77.0.102")

@@ -43,6 +43,28 @@ func (i *IPAM) rejectReservedOffer(ctx context.Context, q *leaseRequest, offer d
 			"reserve it on the server too, or choose one outside the server's range", a, owner)
 		return nil
 	}
+	i.setOfferAside(ctx, q, offer)
+	return fmt.Errorf("%w: %s offers %s, which is reserved for %s; start that container first", dhcp.ErrNoOffer, offer.Server, a, owner)
+}
+
+// rejectDeclinedOffer sets an address aside that the server offers although weft has just declined it. A server that
+// assigns in sequence, and has forgotten the DHCPDECLINE, would offer nothing else.
+func (i *IPAM) rejectDeclinedOffer(ctx context.Context, q *leaseRequest, offer dhcp.Lease) error {
+	p, a := q.pool, offer.Address.Addr()
+	if in, _ := i.dhcp.Find(a, p.leases.Beside); in != nil {
+		return nil
+	}
+	p.mu.Lock()
+	err := p.leases.Again(offer)
+	p.mu.Unlock()
+	if err != nil && !slices.Contains(q.setAside, a) && !shortOfTime(ctx) {
+		i.setOfferAside(ctx, q, offer)
+	}
+	return err
+}
+
+func (i *IPAM) setOfferAside(ctx context.Context, q *leaseRequest, offer dhcp.Lease) {
+	p, a := q.pool, offer.Address.Addr()
 	q.setAside = append(q.setAside, a)
 	ctx, cancel := context.WithTimeout(ctx, reclaimTime)
 	defer cancel()
@@ -50,10 +72,9 @@ func (i *IPAM) rejectReservedOffer(ctx context.Context, q *leaseRequest, offer d
 	_ = i.dhcp.TurnDown(ctx, p.DHCP(), q.record.Station, offer)
 	key := setAsideKey(a)
 	_ = p.leases.AcquireIdle(ctx, key, i.dhcp.Client(p.Space, key, options.MAC{}), a)
-	return fmt.Errorf("%w: %s offers %s, which is reserved for %s; start that container first", dhcp.ErrNoOffer, offer.Server, a, owner)
 }
 
-// releaseSetAside releases the reserved addresses that a request has set aside.
+// releaseSetAside releases the addresses that a request has set aside.
 func (i *IPAM) releaseSetAside(ctx context.Context, q *leaseRequest) {
 	if len(q.setAside) == 0 {
 		return

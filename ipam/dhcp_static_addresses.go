@@ -55,6 +55,9 @@ func (i *IPAM) useStatic(ctx context.Context, q *leaseRequest, obsolete []idleLe
 	if err != nil {
 		return netip.Addr{}, err
 	}
+	if err := i.keepStaticOnLink(ctx, p, a); err != nil {
+		i.log.WithError(err).Debug("recording a static address failed")
+	}
 	i.releaseIdle(ctx, obsolete)
 	i.recordDisplaced(ctx, formerNames, displacement{Address: a, By: q.name})
 	i.forgetDisplaced(ctx, q.name, p.Prefix)
@@ -63,6 +66,23 @@ func (i *IPAM) useStatic(ctx context.Context, q *leaseRequest, obsolete []idleLe
 		p.leases.ForgetClient(ctx, q.rules.Client)
 	}
 	return a, nil
+}
+
+// keepStaticOnLink records a static address for a pool's link, if it was declared under a former name. Only the host's
+// own address shows that both are one LAN, and at a boot that may come too late.
+func (i *IPAM) keepStaticOnLink(ctx context.Context, p *pool, a netip.Addr) error {
+	if inRanges(i.static.Get(p.DHCP()), a) {
+		return nil
+	}
+	release, err := i.lockChanges(ctx, atServer)
+	if err != nil {
+		return err
+	}
+	defer release()
+	if !i.declaredStatic(ctx, p, a) { // the user has just removed it
+		return nil
+	}
+	return i.changeStatic(ctx, p.DHCP(), func(set *netipx.IPSetBuilder) { set.Add(a) })
 }
 
 // commandStatic is `weft address static`. It may be repeated.

@@ -32,7 +32,7 @@ type leaseRequest struct {
 
 	held *leases.Lease // the offered lease, once it is marked and recorded; nil before
 	busy *busy         // the busy mark of the lease's address; nil once this request has handed it over
-	// setAside has the reserved addresses that the server has offered, and that were leased to get another offer.
+	// setAside has the reserved or declined addresses that were leased to get another offer.
 	setAside []netip.Addr
 }
 
@@ -122,6 +122,7 @@ func (i *IPAM) noteLeased(ctx context.Context, p *pool, r addressRequest, key st
 	}
 	i.forgetDisplaced(ctx, r.name, p.Prefix)
 	p.leases.ForgetAddress(ctx, a)
+	i.forgetInRemovedNetworks(ctx, p, a)
 	i.bind(ctx, p, a, r)
 	i.clients.Leased(ctx, p.Pool, leases.NameOf(key), a)
 	i.dhcp.Wake()
