@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"cmp"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -21,6 +23,7 @@ import (
 
 var (
 	searchTime   = flag.Duration("guarantees.for", 0, "play histories of new seeds for this long, instead of the fixed seeds")
+	chosenSeeds  = flag.String("guarantees.seeds", "", "play these seeds, such as 3,17, instead of the fixed ones")
 	shrinkTime   = flag.Duration("guarantees.shrink", 5*time.Minute, "how long a failed history may be shrunk")
 	patience     = flag.Duration("guarantees.patience", waittest.Timeout, "how long a promised path may stay closed")
 	historyFiles = flag.String("guarantees.replay", "testdata/histories/*.txt", "the files that TestGuaranteesHoldInSavedHistories plays")
@@ -32,17 +35,24 @@ const shrinkPatience = 5 * time.Second
 // searchPlan says how histories are played in one way.
 type searchPlan struct {
 	way        guarantees.Way
-	fixedSeeds int // the seeds from 1 to this one run before a change lands
-	length     int // the events of one history
-	sideBySide int // most of a history's time is waiting
+	fixedSeeds string // these run before a change lands
+	length     int    // the events of one history
+	sideBySide int    // most of a history's time is waiting
 }
 
+// These are the fixed seeds of the quick way. Those of the LAN were chosen to have its stories in few histories: with
+// DHCP, and those about probes and cards with a range too. Choose them again when the scenario changes.
+const (
+	projectSeeds = "1,4,7,10,13,16,19,22"
+	lanSeeds     = "8,33,75,84,164,249,263,426,1349,1616,1931,1949,2124,2249,2703,2996"
+)
+
 var searchPlans = []searchPlan{
-	{way: guarantees.Quick, fixedSeeds: 24, length: 100, sideBySide: 8},
-	{way: guarantees.Docker, fixedSeeds: 1, length: 60, sideBySide: 2},
-	{way: guarantees.Pinned, fixedSeeds: 0, length: 60, sideBySide: 3},
-	{way: guarantees.Cluster, fixedSeeds: 4, length: 60, sideBySide: 6},
-	{way: guarantees.Swarm, fixedSeeds: 0, length: 24, sideBySide: 3},
+	{way: guarantees.Quick, fixedSeeds: projectSeeds + "," + lanSeeds, length: 80, sideBySide: 24},
+	{way: guarantees.Docker, fixedSeeds: "1", length: 60, sideBySide: 2},
+	{way: guarantees.Pinned, length: 60, sideBySide: 3},
+	{way: guarantees.Cluster, fixedSeeds: "1,2,3,4", length: 60, sideBySide: 6},
+	{way: guarantees.Swarm, length: 24, sideBySide: 3},
 }
 
 // TestGuaranteesHoldInGeneratedHistories looks for a history that breaks a promise of docs/guarantees.md.
@@ -53,6 +63,9 @@ func TestGuaranteesHoldInGeneratedHistories(t *testing.T) {
 			t.Parallel()
 			needEngineOf(t, plan.way)
 			s := &search{searchPlan: plan, deadline: time.Now().Add(*searchTime), counts: map[string]int{}}
+			if *searchTime == 0 {
+				s.seeds = parseSeeds(t, cmp.Or(*chosenSeeds, plan.fixedSeeds))
+			}
 			var players sync.WaitGroup
 			for range plan.sideBySide {
 				players.Go(func() { s.play(t) })
@@ -94,9 +107,9 @@ func TestGuaranteesHoldInSavedHistories(t *testing.T) {
 	}
 }
 
-// waysOf returns the ways in which a file is played. The name of one for pins or several hosts begins with its way.
+// waysOf returns the ways in which a file is played. The name of one for a single way begins with its way.
 func waysOf(file string) []guarantees.Way {
-	for _, way := range []guarantees.Way{guarantees.Pinned, guarantees.Cluster, guarantees.Swarm} {
+	for _, way := range []guarantees.Way{guarantees.Quick, guarantees.Pinned, guarantees.Cluster, guarantees.Swarm} {
 		if strings.HasPrefix(filepath.Base(file), string(way)+"-") {
 			return []guarantees.Way{way}
 		}
@@ -144,7 +157,7 @@ type search struct {
 	deadline time.Time
 
 	mu                         sync.Mutex
-	seeds                      int // how many were handed out
+	seeds                      []int // those that are yet to be played
 	histories, events, excused int
 	counts                     map[string]int // events by label
 }
@@ -155,13 +168,21 @@ func (s *search) nextSeed() (seed int, ok bool) {
 	switch {
 	case time.Now().Before(s.deadline):
 		seed = int(rand.Int32())
-	case *searchTime == 0 && s.seeds < s.fixedSeeds:
-		seed = s.seeds + 1
+	case len(s.seeds) > 0:
+		seed = s.seeds[0]
+		s.seeds = s.seeds[1:]
 	default:
 		return 0, false
 	}
-	s.seeds++
 	return seed, true
+}
+
+func parseSeeds(t *testing.T, list string) (seeds []int) {
+	t.Helper()
+	if err := json.Unmarshal([]byte("["+list+"]"), &seeds); err != nil {
+		t.Fatalf("seeds %s: %v; write numbers, such as 3,17", list, err)
+	}
+	return seeds
 }
 
 func (s *search) play(t *testing.T) {

@@ -49,6 +49,14 @@ func (r *runner) checkAddress(at attachment) error {
 	if err := r.checkUnique(at, got.ip); err != nil {
 		return err
 	}
+	if r.followsRuns(at.network) {
+		if last := r.lastRun(at.container); !last.active {
+			return r.beginRun(at, got, r.states[at.container])
+		} else if last.address != got {
+			return violationf(addressStays, "%s has changed from %s to %s while it ran", at.container, last.address, got)
+		}
+		return nil
+	}
 	if r.way == Pinned && !r.model.pinned[at] {
 		return r.addresses.checkNotPromisedToOthers(at, got.ip)
 	}

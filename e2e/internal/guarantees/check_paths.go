@@ -35,11 +35,11 @@ func (r *runner) expectedPaths() map[path]verdict {
 		paths[path{routerParty, at(harness.Host4, givenPort(name)), name}] = mustBeClosed
 		paths[path{routerParty, at(harness.Host4, addedPort(name)), name}] = mustBeClosed
 	}
-	paths[path{hostParty, at(harness.Client4, privatePort), routerParty}] = m.overCable()
+	paths[path{hostParty, at(m.routerAddress, privatePort), routerParty}] = m.overCable()
 	for _, name := range running {
 		paths[path{routerParty, at(harness.Host4, givenPort(name)), name}] = m.pathToGivenPort(name)
 		paths[path{routerParty, at(harness.Host4, addedPort(name)), name}] = r.ports.path(m, name)
-		paths[path{name, at(harness.Client4, privatePort), routerParty}] = m.pathToLAN(name)
+		paths[path{name, at(m.routerAddress, privatePort), routerParty}] = m.pathToLAN(name)
 		paths[path{name, at(cameraAddress, privatePort), cameraParty}] = m.pathToVLAN(name)
 		for _, network := range m.containers[name].networks {
 			to := netip.AddrPortFrom(r.states[name].addresses[network], privatePort)
@@ -47,6 +47,11 @@ func (r *runner) expectedPaths() map[path]verdict {
 				paths[path{from, to, name}] = m.pathToNetwork(from, network)
 			}
 			paths[path{name, to, name}] = mayBeOpen
+		}
+	}
+	for _, active := range r.activeRuns() {
+		if ip := r.reachableIPv6(active); ip.IsValid() {
+			paths[path{routerParty, netip.AddrPortFrom(ip, privatePort), active.container}] = m.overCable()
 		}
 	}
 	return paths

@@ -152,7 +152,7 @@ func (r *clusterRunner) startContainer(e Event) (err error) {
 		if e.Kind == start {
 			return q.start(e.Container)
 		}
-		return q.run(e.Container, []string{c.network}, false)
+		return q.run(e.Container, onNetwork(c.network))
 	}
 	_, known := r.promised[resident{c.place, e.Container}]
 	if known || c.network == rangedOverlay {
@@ -168,7 +168,7 @@ func (r *clusterRunner) runOneOff(p place) error {
 		return err
 	}
 	name, q := r.nextGeneratedName(), r.hosts[p.host]
-	done, err := r.withOtherHosts(func() error { return q.run(name, []string{p.network}, false) })
+	done, err := r.withOtherHosts(func() error { return q.run(name, onNetwork(p.network)) })
 	defer q.remove(name)
 	if !done {
 		return err

@@ -6,7 +6,8 @@
 // from a seed, [Run] plays it, and [Shrink] removes the events that a violation does not need.
 //
 // The model knows only the events and the promises. After each event, the runner compares it with what a user can see:
-// the containers' interfaces, datagrams between all parties, and the router's leases. It never reads weft's records.
+// the containers' interfaces, datagrams between all parties, the router's leases, a neighbor's cache, and what weft
+// status says of leases and conflicts. It never reads weft's records.
 //
 // Plugin, kernel and DHCP server are always real. The [Way] says whether the engine is, or whether the test makes
 // Docker 29's calls itself. Files that begin with cluster_ and swarm_ have the models and runners for several hosts,

@@ -10,14 +10,16 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // dockerEngine is a real engine with the managed plugin.
 type dockerEngine struct {
-	t    *testing.T
-	e    *harness.Engine
-	sets int // how often weft set has run
+	t     *testing.T
+	e     *harness.Engine
+	sets  int    // how often weft set has run
+	state string // the plugin's state directory
 }
 
 func newDockerEngine(t *testing.T, lan *harness.LAN) *dockerEngine {
@@ -26,7 +28,7 @@ func newDockerEngine(t *testing.T, lan *harness.LAN) *dockerEngine {
 	e.Allow("", 0, math.MaxInt16, "a history has boots, crashes and missing links")
 	e.InstallPlugin(t)
 	e.WaitPlugin(t)
-	return &dockerEngine{t: t, e: e}
+	return &dockerEngine{t: t, e: e, state: e.State(t)}
 }
 
 func (d *dockerEngine) host() *harness.Machine { return d.e.Machine }
@@ -55,6 +57,9 @@ func (d *dockerEngine) createNetwork(c networkConfig) error {
 	if c.subnet != "" {
 		args = append(args, "--subnet", c.subnet)
 	}
+	if c.subnet6 != "" {
+		args = append(args, "--ipv6", "--subnet", c.subnet6)
+	}
 	if c.gateway != "" {
 		args = append(args, "--gateway", c.gateway)
 	}
@@ -72,17 +77,23 @@ func (d *dockerEngine) createNetwork(c networkConfig) error {
 
 func (d *dockerEngine) removeNetwork(name string) { d.e.Must(d.t, "network", "rm", name) }
 
-func (d *dockerEngine) run(name string, networks []string, withPort bool) error {
-	return d.e.TryRun(name, runFlags(name, networks, withPort)...)
+func (d *dockerEngine) run(name string, config containerConfig) error {
+	return d.e.TryRun(name, runFlags(name, config)...)
 }
 
-func runFlags(name string, networks []string, withPort bool) []string {
+func runFlags(name string, config containerConfig) []string {
 	// After a crash, dockerd stops the containers that it finds, and then takes those with unless-stopped for stopped.
 	args := []string{"--restart", "always"}
-	for _, network := range networks {
+	for _, network := range config.networks {
 		args = append(args, "--network", network)
 	}
-	if withPort {
+	if config.ip.IsValid() {
+		args = append(args, "--ip", config.ip.String())
+	}
+	if config.mac != "" {
+		args = append(args, "--mac-address", config.mac)
+	}
+	if config.givenPort {
 		args = append(args, "-p", portMapping(givenPort(name)))
 	}
 	return args
@@ -100,6 +111,8 @@ func (d *dockerEngine) stop(name string) {
 
 func (d *dockerEngine) remove(name string) { d.e.Must(d.t, "rm", "-f", name) }
 
+func (d *dockerEngine) rename(name, newName string) { d.e.Must(d.t, "rename", name, newName) }
+
 func (d *dockerEngine) connect(name, network string) error {
 	return d.docker("network", "connect", network, name)
 }
@@ -116,7 +129,7 @@ func (d *dockerEngine) inspect(name string) containerState {
 			Error               string
 		}
 		NetworkSettings struct {
-			Networks map[string]struct{ IPAddress netip.Addr }
+			Networks map[string]struct{ IPAddress, GlobalIPv6Address netip.Addr }
 		}
 	}
 	waittest.Until(d.t, name+" is not restarting", func() bool {
@@ -126,11 +139,12 @@ func (d *dockerEngine) inspect(name string) containerState {
 		return !c.State.Restarting
 	})
 	state := containerState{
-		running: c.State.Running, failure: c.State.Error, addresses: map[string]netip.Addr{},
+		running: c.State.Running, failure: c.State.Error, addresses: map[string]netip.Addr{}, addresses6: map[string]netip.Addr{},
 		namespace: d.e.File("proc", strconv.Itoa(c.State.Pid), "ns/net"),
 	}
 	for network, endpoint := range c.NetworkSettings.Networks {
 		state.addresses[network] = endpoint.IPAddress
+		state.addresses6[network] = endpoint.GlobalIPv6Address
 	}
 	return state
 }
@@ -156,7 +170,28 @@ func (d *dockerEngine) setPlugin() {
 
 func (d *dockerEngine) reinstallPlugin() {
 	d.e.Must(d.t, "plugin", "rm", "-f", harness.PluginName)
+	d.installPlugin()
+}
+
+func (d *dockerEngine) installPlugin() {
 	d.e.InstallPlugin(d.t)
+	d.e.WaitPlugin(d.t)
+	d.state = d.e.State(d.t)
+}
+
+func (d *dockerEngine) adminSocket() string { return d.e.File(d.state, "admin.sock") }
+
+func (d *dockerEngine) installLastRelease() {
+	bundle := releasetest.Bundle(d.t, releasetest.Last)
+	d.e.Must(d.t, "plugin", "rm", "-f", harness.PluginName)
+	d.e.Must(d.t, "plugin", "create", harness.PluginName, bundle)
+	d.installPlugin()
+}
+
+func (d *dockerEngine) upgradePlugin() {
+	if _, err := d.e.AsUser(harness.Suite.Weft, "upgrade", harness.Suite.Bundle); err != nil {
+		d.t.Fatal(err)
+	}
 	d.e.WaitPlugin(d.t)
 }
 

@@ -20,7 +20,8 @@ type engine interface {
 	removeNetwork(name string)
 
 	// run creates and starts a container. It exists afterwards, even if it does not start.
-	run(name string, networks []string, withPort bool) error
+	run(name string, config containerConfig) error
+	rename(name, newName string)
 	start(name string) error
 	stop(name string)
 	remove(name string)
@@ -28,6 +29,10 @@ type engine interface {
 	disconnect(name, network string)
 	inspect(name string) containerState
 
+	adminSocket() string
+	// installLastRelease replaces a plugin that has not been used yet.
+	installLastRelease()
+	upgradePlugin()
 	killPlugin()
 	setPlugin()
 	reinstallPlugin()
@@ -37,12 +42,23 @@ type engine interface {
 	boot(clean bool, configure func())
 }
 
+// containerConfig has the arguments of docker run. ip and mac are set only with one network.
+type containerConfig struct {
+	networks  []string // sorted
+	givenPort bool     // it has -p
+	ip        netip.Addr
+	mac       string
+}
+
+func onNetwork(name string) containerConfig { return containerConfig{networks: []string{name}} }
+
 // containerState is what docker inspect shows.
 type containerState struct {
-	running   bool
-	failure   string                // why the last start failed
-	namespace string                // the path of the network namespace
-	addresses map[string]netip.Addr // by network
+	running    bool
+	failure    string                // why the last start failed
+	namespace  string                // the path of the network namespace
+	addresses  map[string]netip.Addr // by network
+	addresses6 map[string]netip.Addr
 }
 
 // runWeft runs the weft command on a host.

@@ -12,8 +12,14 @@ import (
 // excused refusal has made impossible.
 func Generate(way Way, seed, length int) History {
 	return rapid.Custom(func(t *rapid.T) History {
-		g := newGenerator(way)
+		scenarios := way.scenarios()
+		g := newGenerator(way, scenarios[seed%len(scenarios)])
 		g.scenario.networks = g.scenario.drawNetworks(t)
+		if g.scenario.drawOpening != nil {
+			for _, e := range g.scenario.drawOpening(t, g.scenario.networks) {
+				g.add(e)
+			}
+		}
 		for len(g.history) < length {
 			t.Repeat(map[string]func(*rapid.T){"commands": g.commands, "incident": g.incident, "sequence": g.sequence})
 		}
@@ -23,14 +29,14 @@ func Generate(way Way, seed, length int) History {
 
 // generator is the state machine that rapid drives.
 type generator struct {
+	way      Way
 	scenario scenario // with only the networks that this history uses
 	model    stateMachine
 	history  History
 }
 
-func newGenerator(way Way) *generator {
-	sc := way.scenario()
-	return &generator{scenario: sc, model: sc.newModel()}
+func newGenerator(way Way, sc scenario) *generator {
+	return &generator{way: way, scenario: sc, model: sc.newModel()}
 }
 
 func (g *generator) commands(t *rapid.T) {
@@ -72,7 +78,7 @@ func (g *generator) addOneOf(t *rapid.T, kinds []syntax) {
 }
 
 func (g *generator) add(e Event) {
-	if g.model.possible(e) {
+	if g.way.canPlay(e) && g.model.possible(e) {
 		g.model.apply(e)
 		g.history = append(g.history, e)
 	}

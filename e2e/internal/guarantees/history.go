@@ -45,6 +45,27 @@ const (
 	vlanBack    Kind = "vlan-back"
 	cardRenamed Kind = "card-renamed"
 
+	// These happen only on one host with Docker 29.
+	job            Kind = "job"             // a container with a new name runs and is removed
+	rename         Kind = "rename"          // docker rename: web becomes db, or db web
+	reserve        Kind = "reserve"         // weft address reserve
+	forget         Kind = "forget"          // weft address forget
+	declareStatic  Kind = "static"          // weft address static, for the addresses of ip-static
+	releaseRemoved Kind = "release-removed" // weft address release --removed
+	lastRelease    Kind = "last-release"    // the host begins with it
+	upgrade        Kind = "upgrade"
+	timePasses     Kind = "time-passes"
+	routerReplaced Kind = "router-replaced" // by one of another kind
+	routerMoved    Kind = "router-moved"    // its successor has another address, and the host follows
+	routerReserves Kind = "router-reserves" // an address for the container's MAC address
+	routerFull     Kind = "router-full"     // guests lease all free addresses
+	prefixChanges  Kind = "prefix-changes"
+	phoneJoins     Kind = "phone-joins"   // it leases the lowest free address
+	phoneSleeps    Kind = "phone-sleeps"  // it keeps its lease, and answers no probe
+	leaseTaken     Kind = "lease-taken"   // the router gives a running container's address to the phone, and hours pass
+	printerTakes   Kind = "printer-takes" // it is configured with the container's last address
+	devicesLeave   Kind = "devices-leave" // phone, printer and guests
+
 	// These happen only before Docker 29.
 	pin   Kind = "pin"   // weft address pin
 	unpin Kind = "unpin" // weft address pin --undo
@@ -74,6 +95,27 @@ const (
 	newCardName  = "new-card-name"
 	stopFirst    = "stop-first"
 	startFirst   = "start-first"
+
+	withMAC  = "mac"       // --mac-address
+	ipFree   = "ip-free"   // an unused address of the router's or the network's range
+	ipStatic = "ip-static" // an address outside all ranges
+	ipOf     = "ip-of-"    // the address that somebody has, or had last
+	slowly   = "slowly"    // the device answers ARP late
+	overIPv6 = "ipv6"
+	minutes  = "minutes"
+	hours    = "hours"
+
+	longOutage   = "long-outage" // it outlasts the leases, and the router is late
+	cardAdded    = "card-added"  // from now on, a new card name swaps the names of two cards
+	cardReplaced = "card-replaced"
+	cardLate     = "card-late"    // it appears while weft waits
+	cardMissing  = "card-missing" // it appears after the starts, under its other name
+
+	byClientID       = "by-client-id"
+	byMAC            = "by-mac"
+	notAuthoritative = "not-authoritative"
+	answersARP       = "answers-arp" // for its clients, with their MAC addresses
+	slaacOnly        = "slaac-only"
 )
 
 // syntax describes the events of one kind.
@@ -100,6 +142,10 @@ func (e Event) Label() string {
 	return Event{Kind: e.Kind, Option: e.Option}.String()
 }
 
+func (e Event) needsClock() bool {
+	return e.Kind == timePasses || e.Kind == leaseTaken || e.Option == longOutage
+}
+
 // History is what happens to the hosts, beginning with the installation of weft.
 type History []Event
 
@@ -113,7 +159,7 @@ func (h History) String() string {
 
 // Parse reads a history with one event on each line. # begins a comment.
 func Parse(way Way, text string) (History, error) {
-	known := way.scenario().allEvents()
+	known := way.allEvents()
 	var h History
 	for line := range strings.Lines(text) {
 		line, _, _ = strings.Cut(line, "#")

@@ -4,10 +4,13 @@ package guarantees
 
 import (
 	"slices"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // model is what exists after the events so far.
 type model struct {
+	lanModel
 	networks   map[string]*networkSpec // as weft policy set has left them
 	containers map[string]*container
 	published  map[string]bool     // the names for which weft publish was typed, and not weft unpublish
@@ -19,8 +22,8 @@ type model struct {
 }
 
 type container struct {
-	networks  []string // sorted
-	givenPort bool     // it has -p
+	containerConfig
+	chosenIP  bool // it has --ip, whose value only the runner knows
 	running   bool
 	refused   bool // its last start failed; Docker may try again when it starts itself
 	forgotten bool // it has run since before the plugin was installed, so Docker cannot connect or disconnect it
@@ -35,7 +38,7 @@ const (
 func newModel() *model {
 	return &model{
 		networks: map[string]*networkSpec{}, containers: map[string]*container{}, published: map[string]bool{}, card: firstCard,
-		pinned: map[attachment]bool{},
+		pinned: map[attachment]bool{}, lanModel: lanModel{routerKind: byClientID, routerAddress: harness.Client4},
 	}
 }
 
@@ -83,6 +86,9 @@ func (m *model) losesRecords(e Event) bool {
 
 // possible reports whether an event makes sense now.
 func (m *model) possible(e Event) bool {
+	if !m.possibleOnLAN(e) {
+		return false
+	}
 	n, c := m.networks[e.Network], m.containers[e.Container]
 	running := c != nil && c.running
 	switch e.Kind {
@@ -164,7 +170,8 @@ func (m *model) apply(e Event) {
 	case policySet:
 		m.networks[e.Network].closed = e.Option == policyClosed
 	case run:
-		m.containers[e.Container] = &container{networks: []string{e.Network}, givenPort: e.Option == withPort, running: true}
+		config := containerConfig{networks: []string{e.Network}, givenPort: e.Option == withPort}
+		m.containers[e.Container] = &container{containerConfig: config, running: true}
 	case stop:
 		c.running = false
 	case start, recreate:
@@ -202,6 +209,7 @@ func (m *model) apply(e Event) {
 		m.card = otherCardName(m.card)
 	default: // The other events leave everything as it was.
 	}
+	m.applyOnLAN(e)
 }
 
 func (m *model) applyRestart(option string) {
@@ -209,11 +217,15 @@ func (m *model) applyRestart(option string) {
 		c.forgotten = false
 	}
 	switch option {
-	case routerLate:
+	case routerLate, longOutage:
 		m.routerOff = false
 	case withoutVLAN:
 		m.vlanMissing = true
-	case newCardName:
+	case cardAdded:
+		m.twoCards = true
+	case cardReplaced:
+		m.replacedCards++
+	case newCardName, cardMissing:
 		m.card = otherCardName(m.card)
 	}
 }

@@ -3,11 +3,9 @@
 package guarantees
 
 import (
-	"maps"
+	"fmt"
 	"net/netip"
 	"slices"
-
-	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // unnamed is a long-lived container that was started without --name, and so has a name of Docker's making.
@@ -32,6 +30,30 @@ func addedPort(container string) uint16 {
 	return uint16(9000 + slices.Index(containerNames, container))
 }
 
+// chosenMAC returns a container's --mac-address.
+func chosenMAC(container string) string {
+	return fmt.Sprintf("02:11:22:33:44:%02x", slices.Index(containerNames, container)+1)
+}
+
+// ipv6Source says where the containers of a network get IPv6 addresses.
+type ipv6Source int
+
+const (
+	withoutIPv6 ipv6Source = iota
+	fromULA                // weft assigns them
+	byDHCPv6
+	bySLAAC
+)
+
+const (
+	lanULA      = "fd00:1::/64"
+	routerULA   = "fd00:1::100"
+	slaacSubnet = "fec0:7766:1:1::/64"
+)
+
+// placeholders are what Docker gets for a container whose IPv6 address weft does not assign.
+var placeholders = netip.MustParsePrefix("fec0::/10")
+
 // segment is the Ethernet segment of a network.
 type segment int
 
@@ -43,8 +65,14 @@ const (
 
 const lanSubnet = "198.51.100.0/24"
 
-// fallbackRange is outside the router's range.
-var fallbackRange = netip.MustParsePrefix("198.51.100.240/29")
+// These are outside the router's range.
+var (
+	fallbackRange = netip.MustParsePrefix("198.51.100.240/29")
+	staticRange   = netip.MustParsePrefix("198.51.100.48/29")
+	wideRange     = lanAddresses(224, 239)
+)
+
+const wideRangeOption = "198.51.100.224-239"
 
 // networkSpec is what a user writes about a network.
 type networkSpec struct {
@@ -59,7 +87,16 @@ type networkSpec struct {
 	addressRange string
 	tenant       string
 	reserved     map[string]string // addresses by container name
+	anyRouter    bool              // the user has chosen no gateway
+	ipv6         ipv6Source
+
+	createdIn lanModel // only in the model: the LAN when the network was created
 }
+
+func (s networkSpec) followsRouter() bool { return s.anyRouter || s.subnet == "" }
+
+// isRoomyLAN reports whether a network is on the LAN, and has enough addresses for devices and owners to take some.
+func (s networkSpec) isRoomyLAN() bool { return s.dhcp || s.addressRange == wideRangeOption }
 
 // catalog has the networks by name. Their pools are small, so that addresses are reused.
 var catalog = map[string]networkSpec{
@@ -82,6 +119,11 @@ var catalog = map[string]networkSpec{
 	"range":         {segment: homeLAN, subnet: lanSubnet, addressRange: "198.51.100.200-203"},
 	"range2":        {segment: homeLAN, subnet: lanSubnet, addressRange: "198.51.100.210-213"},
 	"vlan-tenant":   {segment: guestVLAN, subnet: lanSubnet, addressRange: "198.51.100.220-223", tenant: "guest"},
+	"lan":           {segment: homeLAN, subnet: lanSubnet, anyRouter: true, dhcp: true},
+	"lan-dhcpv6":    {segment: homeLAN, subnet: lanSubnet, anyRouter: true, dhcp: true, ipv6: byDHCPv6},
+	"lan-slaac":     {segment: homeLAN, subnet: lanSubnet, anyRouter: true, dhcp: true, ipv6: bySLAAC},
+	"wide":          {segment: homeLAN, subnet: lanSubnet, anyRouter: true, addressRange: wideRangeOption},
+	"wide-ipv6":     {segment: homeLAN, subnet: lanSubnet, anyRouter: true, addressRange: wideRangeOption, ipv6: fromULA},
 }
 
 // families are networks that compete for a subnet, a card or a container's ports.
@@ -95,7 +137,10 @@ var families = [][]string{
 	{"range", "range2", "vlan-tenant"},
 }
 
-func networkNames() []string { return slices.Sorted(maps.Keys(catalog)) }
+// networkNames returns the networks of all families.
+func networkNames() []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(families...))))
+}
 
 // overlaps reports whether two networks have the same subnet, so that no container can be on both.
 func (s networkSpec) overlaps(other networkSpec) bool {
@@ -116,14 +161,15 @@ func (s networkSpec) excludes(other networkSpec) bool {
 // networkConfig has the arguments of docker network create.
 type networkConfig struct {
 	name, subnet, gateway string
+	subnet6               string
 	internal, dockerIPAM  bool
 	groups                bool // each container is in a group of its own name
 	options, ipamOptions  map[string]string
 }
 
-// configOf returns what a user types for a network while the host's card has this name.
-func configOf(name, card string) networkConfig {
-	s := catalog[name]
+// configOf returns what a user types for a network now.
+func configOf(name string, m *model) networkConfig {
+	s, card := catalog[name], m.card
 	c := networkConfig{
 		name: name, subnet: s.subnet, internal: s.internal, dockerIPAM: s.dockerIPAM,
 		options: map[string]string{}, ipamOptions: map[string]string{},
@@ -132,9 +178,14 @@ func configOf(name, card string) networkConfig {
 	case ownBridge:
 	case homeLAN:
 		c.options = map[string]string{"mode": "macvlan", "parent": card, "host_access": "true"}
-		if s.subnet != "" {
-			c.gateway = harness.Client4
+		if !s.followsRouter() {
+			c.gateway = m.routerAddress
 		}
+		if s.ipv6 == bySLAAC { // This is what weft network create --lan --ipv6 writes.
+			c.gateway = m.routerAddress
+			c.options["follow_router"] = "true"
+		}
+		c.subnet6 = map[ipv6Source]string{fromULA: lanULA, byDHCPv6: m.prefix().String(), bySLAAC: slaacSubnet}[s.ipv6]
 	case guestVLAN:
 		c.options = map[string]string{"mode": "macvlan", "parent": vlanName}
 		c.gateway = cameraAddress

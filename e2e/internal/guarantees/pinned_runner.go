@@ -24,8 +24,10 @@ func (o *olderEngine) ipFlag(name, network string) []string {
 }
 
 // run connects further networks before the start, because Docker 20.10 takes only one --network.
-func (o *olderEngine) run(name string, networks []string, withPort bool) error {
-	create := slices.Concat([]string{"create", "--name", name}, runFlags(name, networks[:1], withPort), o.ipFlag(name, networks[0]))
+func (o *olderEngine) run(name string, config containerConfig) error {
+	networks := config.networks
+	config.networks = networks[:1]
+	create := slices.Concat([]string{"create", "--name", name}, runFlags(name, config), o.ipFlag(name, networks[0]))
 	o.e.Must(o.t, append(create, harness.Image)...)
 	for _, network := range networks[1:] {
 		if err := o.connect(name, network); err != nil {

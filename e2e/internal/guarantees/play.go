@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // play makes an event happen, and records it unless weft has refused it for a reason that the guarantees excuse.
@@ -17,7 +18,30 @@ func (r *runner) play(e Event) error {
 	case run, start, recreate:
 		return r.startContainer(e)
 	case oneOff:
-		return r.runOneOff(e.Network)
+		return r.runOneOff(attachment{r.nextGeneratedName(), e.Network})
+	case job:
+		r.oneOffs++
+		return r.runOneOff(attachment{fmt.Sprintf("job-%d", r.oneOffs), e.Network})
+	case reserve:
+		return r.reserve(e)
+	case forget:
+		return r.forget(e)
+	case releaseRemoved:
+		return r.releaseRemoved()
+	case declareStatic:
+		r.record(e)
+		return r.addressCommand("static", staticRange.String())
+	case timePasses:
+		r.record(e)
+		return r.passTime(durations[e.Option])
+	case leaseTaken:
+		r.record(e)
+		r.leaseToPhone(r.lastRun(e.Container).ip)
+		return r.passTime(durations[hours])
+	case routerReset, routerReplaced, routerMoved, routerReserves, routerFull, prefixChanges, phoneJoins, phoneSleeps, printerTakes, devicesLeave:
+		r.record(e)
+		r.playNeighbors(e)
+		return nil
 	case pin:
 		return r.pin(e)
 	case unpin:
@@ -60,21 +84,26 @@ func (r *runner) playUnrefusable(e Event) {
 	case pluginReinstalled:
 		r.engine.reinstallPlugin()
 	case routerOff:
-		r.site.dhcp.Stop()
+		r.site.router.stop()
 	case routerOn:
-		r.site.dhcp.Start(r.t)
-	case routerReset:
-		r.site.resetRouter()
+		r.site.router.start(r.model)
+	case rename:
+		r.engine.rename(e.Container, otherName(e.Container))
+	case lastRelease:
+		r.engine.installLastRelease()
+	case upgrade:
+		r.engine.upgradePlugin()
 	case cableOut:
 		setCable(r.t, r.site.lan, hostName, "down")
 	case cableIn:
 		setCable(r.t, r.site.lan, hostName, "up")
+		r.site.awaitCarrier(r.engine.host(), r.model.card)
 	case vlanMissing:
 		r.site.removeVLAN(r.engine.host())
 	case vlanBack:
 		r.site.addVLAN(r.engine.host())
 	case cardRenamed:
-		r.site.renameCard(r.engine.host(), otherCardName(r.model.card))
+		r.site.renameCard(r.engine.host(), r.model, otherCardName(r.model.card))
 	default:
 		r.t.Fatalf("%s: unknown event", e)
 	}
@@ -108,11 +137,20 @@ func (r *runner) createNetwork(e Event) error {
 	if s.hostFirewall && !r.model.firewall {
 		r.site.loadFirewall(r.engine.host())
 	}
-	err := r.engine.createNetwork(configOf(e.Network, r.model.card))
+	if s.ipv6 != withoutIPv6 && !r.model.hasIPv6 {
+		r.model.hasIPv6 = true
+		r.site.router.setAddresses(r.model)
+		r.site.router.reconfigure(r.model)
+	}
+	if s.ipv6 == fromULA && r.ulaCard != r.model.card { // The host has no address there that identifies the LAN.
+		r.ulaCard = r.model.card
+		clear(r.addresses6)
+	}
+	err := r.engine.createNetwork(configOf(e.Network, r.model))
 	switch {
 	case err == nil:
 		r.record(e)
-	case s.dhcp && !r.model.routerAnswers():
+	case s.dhcp && (!r.model.routerAnswers() || r.model.routerFull):
 		r.excused++
 	default:
 		return violationf(commandsWork, "%v", err)
@@ -123,6 +161,9 @@ func (r *runner) createNetwork(e Event) error {
 func (r *runner) startContainer(e Event) error {
 	r.record(e)
 	c := r.model.containers[e.Container]
+	if e.Kind == run && c.chosenIP {
+		c.ip = r.addressFor(e)
+	}
 	if e.Kind == recreate {
 		r.engine.remove(e.Container)
 	}
@@ -130,7 +171,11 @@ func (r *runner) startContainer(e Event) error {
 	if e.Kind == start {
 		err = r.engine.start(e.Container)
 	} else {
-		err = r.engine.run(e.Container, c.networks, c.givenPort)
+		err = r.engine.run(e.Container, c.containerConfig)
+	}
+	if r.needsSecondTry(e.Container, err) {
+		r.client(e.Container).countUnknown = true
+		err = r.engine.start(e.Container)
 	}
 	c.running = err == nil
 	c.refused = err != nil
@@ -140,7 +185,7 @@ func (r *runner) startContainer(e Event) error {
 	return nil
 }
 
-// judgeRefusal returns a violation unless one of the networks lacks its parent, or needs a router that does not answer.
+// judgeRefusal returns a violation unless an exception applies to one of the networks.
 func (r *runner) judgeRefusal(refusal error, name string, networks ...string) error {
 	excuses := func(network string) bool {
 		s := catalog[network]
@@ -148,6 +193,10 @@ func (r *runner) judgeRefusal(refusal error, name string, networks ...string) er
 			return r.model.vlanMissing
 		}
 		at := attachment{name, network}
+		if r.followsRuns(network) {
+			defer r.noteRefusal(at)
+			return r.excusesLANRefusal(at, refusal)
+		}
 		fallsBack := s.fallback && !r.model.pinned[at]
 		return s.dhcp && !fallsBack && !r.model.routerAnswers() && !r.addresses.hasLease(at)
 	}
@@ -158,15 +207,19 @@ func (r *runner) judgeRefusal(refusal error, name string, networks ...string) er
 	return nil
 }
 
-func (r *runner) runOneOff(network string) error {
-	name := r.nextGeneratedName()
-	err := r.engine.run(name, []string{network}, false)
-	ip := r.engine.inspect(name).addresses[network]
-	r.engine.remove(name)
-	if err != nil {
-		return r.judgeRefusal(err, name, network)
+func (r *runner) runOneOff(at attachment) error {
+	name := at.container
+	if err := r.engine.run(name, onNetwork(at.network)); err != nil {
+		r.engine.remove(name)
+		return r.judgeRefusal(err, name, at.network)
 	}
-	at := attachment{name, network}
+	state := r.engine.inspect(name)
+	if r.followsRuns(at.network) {
+		defer r.engine.remove(name)
+		return r.checkBriefRun(at, state)
+	}
+	r.engine.remove(name)
+	ip := state.addresses[at.network]
 	if err := r.checkUnique(at, ip); err != nil {
 		return err
 	}
@@ -174,7 +227,7 @@ func (r *runner) runOneOff(network string) error {
 		return err
 	}
 	return r.eventually(func() error {
-		if _, leased := r.site.dhcp.Leases(r.t)[ip.String()]; leased {
+		if _, leased := r.site.router.leases()[ip]; leased {
 			return violationf(addressReturns, "the router still has a lease for %s, which the one-off container had", ip)
 		}
 		return nil
@@ -183,40 +236,69 @@ func (r *runner) runOneOff(network string) error {
 
 // restart restarts the engine or the host, and checks that the containers come back.
 func (r *runner) restart(e Event) error {
-	routerWasOn := !r.model.routerOff
 	r.record(e)
 	if e.Kind == dockerRestarted || e.Kind == dockerKilled {
 		r.engine.restart(e.Kind == dockerRestarted)
 		return r.checkCameBack()
 	}
-	late := e.Option == routerLate
+	late := e.Option == routerLate || e.Option == longOutage
 	r.site.lan.Card = r.model.card
+	r.silentAt = time.Time{} // The next plugin process remembers no silence.
+	var cardInTime func() bool
+	var putCardBack func() error
 	r.engine.boot(e.Kind == reboot, func() {
-		if late && routerWasOn {
-			r.site.dhcp.Stop()
+		if late {
+			r.site.router.stop()
+			r.model.routerOff = true
 		}
 		r.configureHost()
+		switch e.Option {
+		case longOutage:
+			r.skipTime(durations[longOutage])
+			r.stepBegan = r.now()
+		case cardLate:
+			cardInTime = r.delayCard()
+		case cardMissing:
+			putCardBack = r.site.hideCard(r.engine.host(), r.model)
+		}
 	})
-	if !late {
-		return r.checkCameBack()
-	}
-	r.model.routerOff = true
+	r.cardWasLate = e.Option == cardLate
+	r.cardWasMissing = e.Option == cardMissing || r.cardWasLate && !cardInTime()
+	r.ageLeases()
 	if err := r.checkCameBack(); err != nil {
 		return err
 	}
-	return r.play(Event{Kind: routerOn})
+	if late {
+		r.ageLeases()
+		return r.play(Event{Kind: routerOn})
+	}
+	if putCardBack != nil {
+		if err := putCardBack(); err != nil {
+			return err
+		}
+		r.site.awaitCarrier(r.engine.host(), r.model.card)
+	}
+	return nil
 }
 
 func (r *runner) checkCameBack() error {
+	failures := map[string]error{}
 	for _, name := range r.model.containersThat(func(c *container) bool { return c.running || c.refused }) {
 		c, state := r.model.containers[name], r.engine.inspect(name)
-		stayedDown := c.running && !state.running
+		if c.running && !state.running {
+			failures[name] = errors.New(state.failure)
+		}
+		if state.running && c.isOnSegment(homeLAN) && r.cardWasMissing && !r.cardWasLate {
+			return violationf(closedStaysClosed, "%s has started on another card than its network's", name)
+		}
 		c.running = state.running
 		c.refused = !state.running
-		if !stayedDown {
-			continue
-		}
-		if err := r.judgeRefusal(errors.New(state.failure), name, c.networks...); err != nil {
+	}
+	if err := r.checkContainers(); err != nil {
+		return err
+	}
+	for name, failure := range failures {
+		if err := r.judgeRefusal(failure, name, r.model.containers[name].networks...); err != nil {
 			return err
 		}
 		if err := r.checkDoctorNames(name); err != nil {

@@ -26,6 +26,7 @@ type promisedAddress struct {
 }
 
 // promisedAddresses is the model of "the address stays". Each deletion is an exception of docs/guarantees.md.
+// From Docker 29 on, [dhcpClient] has the promises of DHCP networks.
 type promisedAddresses map[attachment]*promisedAddress
 
 // before ends the promises that an event ends. The model does not contain the event yet.
@@ -69,7 +70,7 @@ func (p promisedAddresses) observe(m *model, at attachment, got address) error {
 	if err := p.checkNotPromisedToOthers(at, got.ip); err != nil {
 		return err
 	}
-	if want, ok := n.reserved[at.container]; ok && got.ip.String() != want {
+	if want, ok := n.reserved[at.container]; ok && got.ip.Is4() && got.ip.String() != want {
 		return violationf(addressStays, "%s has %s on %s, but %s is reserved for it", at.container, got.ip, at.network, want)
 	}
 	promise := p[at]
@@ -98,3 +99,8 @@ func (p promisedAddresses) checkNotPromisedToOthers(at attachment, ip netip.Addr
 }
 
 func (p promisedAddresses) hasLease(at attachment) bool { return p[at] != nil && p[at].leased }
+
+// displace ends the promises that are in the way of an address that the user has chosen for a container.
+func (p promisedAddresses) displace(at attachment, ip netip.Addr) {
+	maps.DeleteFunc(p, func(other attachment, promise *promisedAddress) bool { return other == at || promise.ip == ip })
+}

@@ -3,11 +3,14 @@
 package guarantees
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"net/netip"
+	"os"
+	"path/filepath"
 	"slices"
 
 	"github.com/vishvananda/netlink"
@@ -16,11 +19,12 @@ import (
 
 // quickEndpoint is what the engine stores about an endpoint.
 type quickEndpoint struct {
-	id      string
-	network *quickNetwork
-	address netip.Prefix
-	link    string // the interface's name in the container
-	joined  struct {
+	id       string
+	network  *quickNetwork
+	address  netip.Prefix
+	address6 netip.Prefix
+	link     string // the interface's name in the container
+	joined   struct {
 		InterfaceName struct{ SrcName string }
 		Gateway       netip.Addr
 		StaticRoutes  []staticRoute
@@ -40,7 +44,7 @@ func (e *quickEndpoint) request(fields object) object {
 }
 
 func (c *quickContainer) portOptions() object {
-	if !c.withPort {
+	if !c.givenPort {
 		return object{}
 	}
 	port := givenPort(c.name)
@@ -50,22 +54,25 @@ func (c *quickContainer) portOptions() object {
 	}
 }
 
-func (c *quickContainer) addresses() map[string]netip.Addr {
-	addresses := map[string]netip.Addr{}
-	for network, e := range c.endpoints {
-		addresses[network] = e.address.Addr()
-	}
-	return addresses
-}
-
 // attach connects a running container to a network.
 func (q *quickEngine) attach(c *quickContainer, n *quickNetwork) error {
 	q.queryEndpoints(c)
-	address, err := q.requestAddress(n, "", object{"com.docker.network.endpoint.name": c.name})
+	named := object{"com.docker.network.endpoint.name": c.name}
+	wanted := ""
+	if c.ip.IsValid() {
+		wanted = c.ip.String()
+	}
+	address, err := q.requestAddress(&n.quickPool, wanted, named)
 	if err != nil {
 		return err
 	}
 	e := &quickEndpoint{id: q.newID(), network: n, address: address}
+	if n.subnet6 != "" {
+		e.address6, err = q.requestAddress(&n.pool6, "", named)
+		if err != nil {
+			return err // Docker does not release the IPv4 address.
+		}
+	}
 	e.link = fmt.Sprintf("eth%d", q.ids)
 	options := object{}
 	if !n.internal {
@@ -74,14 +81,14 @@ func (q *quickEngine) attach(c *quickContainer, n *quickNetwork) error {
 	if n.groups {
 		options["group"] = c.name
 	}
-	request := e.request(object{"Interface": object{"Address": address}, "Options": options})
+	request := e.request(object{"Interface": object{"Address": address, "AddressIPv6": e.address6, "MacAddress": c.mac}, "Options": options})
 	var created struct{ Interface struct{ MacAddress string } }
 	if err := q.plugin.call("NetworkDriver.CreateEndpoint", request, &created); err != nil {
-		q.releaseAddress(n, address.Addr())
+		q.releaseAddresses(e)
 		return err
 	}
 	c.endpoints[n.name] = e
-	if err := q.join(c, e, created.Interface.MacAddress); err != nil {
+	if err := q.join(c, e, cmp.Or(c.mac, created.Interface.MacAddress)); err != nil {
 		q.detach(c, e)
 		return err
 	}
@@ -133,6 +140,7 @@ func (e *quickEndpoint) configureLink(mac string) error {
 		netlink.LinkSetName(link, e.link),
 		netlink.LinkSetHardwareAddr(link, hardware),
 		netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet(e.address)}),
+		e.configureIPv6(link),
 		netlink.LinkSetUp(link),
 	)
 	// Connected routes, which have no next hop, come first.
@@ -145,6 +153,17 @@ func (e *quickEndpoint) configureLink(mac string) error {
 		err = errors.Join(err, netlink.RouteAdd(route))
 	}
 	return err
+}
+
+func (e *quickEndpoint) configureIPv6(link netlink.Link) error {
+	sysctls := filepath.Join("/proc/sys/net/ipv6/conf", e.link)
+	if !e.address6.IsValid() {
+		return os.WriteFile(filepath.Join(sysctls, "disable_ipv6"), []byte("1"), 0o600)
+	}
+	return errors.Join(
+		os.WriteFile(filepath.Join(sysctls, "accept_dad"), []byte("0"), 0o600), // Unlike Docker, this saves seconds at each start.
+		netlink.AddrAdd(link, &netlink.Addr{IPNet: ipNet(e.address6), Flags: unix.IFA_F_NODAD}),
+	)
 }
 
 // chooseGateway gives the default route and the ports to the first network by name that has a gateway.
@@ -198,5 +217,12 @@ func (q *quickEngine) leave(c *quickContainer, e *quickEndpoint) {
 
 func (q *quickEngine) deleteEndpoint(e *quickEndpoint) {
 	q.plugin.must("NetworkDriver.DeleteEndpoint", e.request(nil))
-	q.releaseAddress(e.network, e.address.Addr())
+	q.releaseAddresses(e)
+}
+
+func (q *quickEngine) releaseAddresses(e *quickEndpoint) {
+	q.releaseAddress(&e.network.quickPool, e.address.Addr())
+	if e.address6.IsValid() {
+		q.releaseAddress(&e.network.pool6, e.address6.Addr())
+	}
 }

@@ -6,7 +6,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -14,6 +16,7 @@ import (
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
+	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
 
 // quickEngine calls the plugin as Docker 29 does. A container is a network namespace without a process.
@@ -29,9 +32,8 @@ type quickEngine struct {
 }
 
 type quickContainer struct {
+	containerConfig
 	id, name  string
-	networks  []string
-	withPort  bool
 	autostart bool          // it starts with the engine
 	failure   string        // why its last start failed
 	sandbox   *netnstest.NS // nil unless it runs
@@ -43,7 +45,7 @@ type quickContainer struct {
 func newQuickEngine(t *testing.T, lan *harness.LAN, name, prefix string) *quickEngine {
 	t.Helper()
 	q := &quickEngine{
-		t: t, lan: lan, prefix: prefix, plugin: &pluginProcess{t: t, host: lan.Station(t, name, prefix)},
+		t: t, lan: lan, prefix: prefix, plugin: &pluginProcess{t: t, host: lan.Station(t, name, prefix), program: harness.Suite.Weft},
 		networks: map[string]*quickNetwork{}, containers: map[string]*quickContainer{},
 	}
 	t.Cleanup(func() {
@@ -63,10 +65,9 @@ func (q *quickEngine) newID() string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, q.host().Name, q.ids)))
 }
 
-func (q *quickEngine) run(name string, networks []string, withPort bool) error {
-	q.containers[name] = &quickContainer{
-		id: q.newID(), name: name, networks: slices.Clone(networks), withPort: withPort, endpoints: map[string]*quickEndpoint{},
-	}
+func (q *quickEngine) run(name string, config containerConfig) error {
+	config.networks = slices.Clone(config.networks)
+	q.containers[name] = &quickContainer{containerConfig: config, id: q.newID(), name: name, endpoints: map[string]*quickEndpoint{}}
 	return q.start(name)
 }
 
@@ -124,6 +125,12 @@ func (q *quickEngine) remove(name string) {
 	delete(q.containers, name)
 }
 
+func (q *quickEngine) rename(name, newName string) {
+	q.containers[newName] = q.containers[name]
+	q.containers[newName].name = newName
+	delete(q.containers, name)
+}
+
 func (q *quickEngine) connect(name, network string) error {
 	c := q.containers[name]
 	if err := q.attach(c, q.networks[network]); err != nil {
@@ -144,7 +151,27 @@ func (q *quickEngine) inspect(name string) containerState {
 	if c.sandbox == nil {
 		return containerState{failure: c.failure}
 	}
-	return containerState{running: true, namespace: fmt.Sprintf("/proc/self/fd/%d", c.sandbox.Fd()), addresses: c.addresses()}
+	state := containerState{
+		running: true, namespace: fmt.Sprintf("/proc/self/fd/%d", c.sandbox.Fd()),
+		addresses: map[string]netip.Addr{}, addresses6: map[string]netip.Addr{},
+	}
+	for network, e := range c.endpoints {
+		state.addresses[network] = e.address.Addr()
+		state.addresses6[network] = e.address6.Addr()
+	}
+	return state
+}
+
+func (q *quickEngine) adminSocket() string { return q.plugin.adminSocket() }
+
+func (q *quickEngine) installLastRelease() {
+	q.plugin.program = filepath.Join(releasetest.Bundle(q.t, releasetest.Last), "rootfs", "weft")
+	q.reinstallPlugin()
+}
+
+func (q *quickEngine) upgradePlugin() {
+	q.plugin.program = harness.Suite.Weft
+	q.setPlugin()
 }
 
 func (q *quickEngine) killPlugin() {

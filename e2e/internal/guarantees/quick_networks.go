@@ -9,7 +9,14 @@ import (
 // quickNetwork is what the engine stores about a network.
 type quickNetwork struct {
 	networkConfig
-	id, poolID     string
+	quickPool // of IPv4
+	pool6     quickPool
+	id        string
+}
+
+// quickPool is a subnet of a network.
+type quickPool struct {
+	poolID         string // "" with Docker's own IPAM
 	pool           netip.Prefix
 	gatewayAddress netip.Prefix        // invalid if the driver wanted none
 	taken          map[netip.Addr]bool // the addresses that Docker's own IPAM has assigned
@@ -18,28 +25,27 @@ type quickNetwork struct {
 const gatewayKey = "com.docker.network.gateway"
 
 func (q *quickEngine) createNetwork(c networkConfig) error {
-	n := &quickNetwork{networkConfig: c, id: q.newID(), taken: map[netip.Addr]bool{}}
-	options := object{"com.docker.network.enable_ipv4": true, "com.docker.network.enable_ipv6": false, "com.docker.network.generic": c.options}
+	n := &quickNetwork{networkConfig: c, id: q.newID()}
+	options := object{"com.docker.network.enable_ipv4": true, "com.docker.network.enable_ipv6": c.subnet6 != "", "com.docker.network.generic": c.options}
 	if c.internal {
 		options["com.docker.network.internal"] = true
 	}
-	var check struct{ SkipIPv4 bool }
+	var check struct{ SkipIPv4, SkipIPv6 bool }
 	if err := q.plugin.call("NetworkDriver.GwAllocCheck", object{"Options": options}, &check); err != nil {
 		return err
 	}
-	space, err := q.requestPool(n)
-	if err != nil {
-		return err
-	}
-	if c.gateway != "" || !n.gatewayAddress.IsValid() && !check.SkipIPv4 {
-		n.gatewayAddress, err = q.requestAddress(n, c.gateway, object{"RequestAddressType": gatewayKey})
+	request := object{"NetworkID": n.id, "Options": options}
+	var err error
+	request["IPv4Data"], err = q.allocateSubnet(n, &n.quickPool, c.subnet, c.gateway, check.SkipIPv4)
+	if err == nil && c.subnet6 != "" {
+		request["IPv6Data"], err = q.allocateSubnet(n, &n.pool6, c.subnet6, "", check.SkipIPv6)
 	}
 	if err == nil {
-		data := object{"AddressSpace": space, "Pool": n.pool, "Gateway": n.gatewayAddress}
-		err = q.plugin.call("NetworkDriver.CreateNetwork", object{"NetworkID": n.id, "Options": options, "IPv4Data": []object{data}}, nil)
+		err = q.plugin.call("NetworkDriver.CreateNetwork", request, nil)
 	}
 	if err != nil {
-		q.releasePool(n)
+		q.releasePool(&n.quickPool)
+		q.releasePool(&n.pool6)
 		return err
 	}
 	q.networks[c.name] = n
@@ -48,15 +54,29 @@ func (q *quickEngine) createNetwork(c networkConfig) error {
 
 func (q *quickEngine) removeNetwork(name string) {
 	n := q.networks[name]
-	q.releasePool(n)
+	q.releasePool(&n.quickPool)
+	q.releasePool(&n.pool6)
 	q.plugin.must("NetworkDriver.DeleteNetwork", object{"NetworkID": n.id})
 	delete(q.networks, name)
 }
 
+// allocateSubnet requests a pool and its gateway, and returns them as CreateNetwork has them.
+func (q *quickEngine) allocateSubnet(n *quickNetwork, p *quickPool, subnet, gateway string, skipGateway bool) ([]object, error) {
+	space, err := q.requestPool(n, p, subnet)
+	if err != nil {
+		return nil, err
+	}
+	if gateway != "" || !p.gatewayAddress.IsValid() && !skipGateway {
+		p.gatewayAddress, err = q.requestAddress(p, gateway, object{"RequestAddressType": gatewayKey})
+	}
+	return []object{{"AddressSpace": space, "Pool": p.pool, "Gateway": p.gatewayAddress}}, err
+}
+
 // requestPool gives the network its pool, and returns the address space.
-func (q *quickEngine) requestPool(n *quickNetwork) (string, error) {
+func (q *quickEngine) requestPool(n *quickNetwork, p *quickPool, subnet string) (string, error) {
 	if n.dockerIPAM {
-		n.pool = netip.MustParsePrefix(n.subnet)
+		p.taken = map[netip.Addr]bool{}
+		p.pool = netip.MustParsePrefix(subnet)
 		return "LocalDefault", nil
 	}
 	var spaces struct{ LocalDefaultAddressSpace string }
@@ -68,39 +88,39 @@ func (q *quickEngine) requestPool(n *quickNetwork) (string, error) {
 		Pool   netip.Prefix
 		Data   map[string]netip.Prefix
 	}
-	request := object{"AddressSpace": spaces.LocalDefaultAddressSpace, "Pool": n.subnet, "Options": n.ipamOptions}
+	request := object{"AddressSpace": spaces.LocalDefaultAddressSpace, "Pool": subnet, "Options": n.ipamOptions, "V6": p == &n.pool6}
 	err := q.plugin.call("IpamDriver.RequestPool", request, &response)
-	n.poolID, n.pool, n.gatewayAddress = response.PoolID, response.Pool, response.Data[gatewayKey]
+	p.poolID, p.pool, p.gatewayAddress = response.PoolID, response.Pool, response.Data[gatewayKey]
 	return spaces.LocalDefaultAddressSpace, err
 }
 
-func (q *quickEngine) releasePool(n *quickNetwork) {
-	if n.gatewayAddress.IsValid() {
-		q.releaseAddress(n, n.gatewayAddress.Addr())
+func (q *quickEngine) releasePool(p *quickPool) {
+	if p.gatewayAddress.IsValid() {
+		q.releaseAddress(p, p.gatewayAddress.Addr())
 	}
-	if !n.dockerIPAM {
-		q.plugin.must("IpamDriver.ReleasePool", object{"PoolID": n.poolID})
+	if p.poolID != "" {
+		q.plugin.must("IpamDriver.ReleasePool", object{"PoolID": p.poolID})
 	}
 }
 
-func (q *quickEngine) requestAddress(n *quickNetwork, wanted string, options object) (netip.Prefix, error) {
-	if n.dockerIPAM {
-		lowest := n.pool.Addr().Next()
-		for n.taken[lowest] {
+func (q *quickEngine) requestAddress(p *quickPool, wanted string, options object) (netip.Prefix, error) {
+	if p.poolID == "" {
+		lowest := p.pool.Addr().Next()
+		for p.taken[lowest] {
 			lowest = lowest.Next()
 		}
-		n.taken[lowest] = true
-		return netip.PrefixFrom(lowest, n.pool.Bits()), nil
+		p.taken[lowest] = true
+		return netip.PrefixFrom(lowest, p.pool.Bits()), nil
 	}
 	var response struct{ Address netip.Prefix }
-	err := q.plugin.call("IpamDriver.RequestAddress", object{"PoolID": n.poolID, "Address": wanted, "Options": options}, &response)
+	err := q.plugin.call("IpamDriver.RequestAddress", object{"PoolID": p.poolID, "Address": wanted, "Options": options}, &response)
 	return response.Address, err
 }
 
-func (q *quickEngine) releaseAddress(n *quickNetwork, ip netip.Addr) {
-	if n.dockerIPAM {
-		delete(n.taken, ip)
+func (q *quickEngine) releaseAddress(p *quickPool, ip netip.Addr) {
+	if p.poolID == "" {
+		delete(p.taken, ip)
 		return
 	}
-	q.plugin.must("IpamDriver.ReleaseAddress", object{"PoolID": n.poolID, "Address": ip})
+	q.plugin.must("IpamDriver.ReleaseAddress", object{"PoolID": p.poolID, "Address": ip})
 }

@@ -14,11 +14,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -29,6 +31,7 @@ type object = map[string]any
 type pluginProcess struct {
 	t        *testing.T
 	host     *harness.Machine
+	program  string
 	settings []string // as NAME=VALUE
 	log      harness.Transcript
 	cmd      *exec.Cmd // nil while it does not run
@@ -38,13 +41,26 @@ type pluginProcess struct {
 func (p *pluginProcess) stateDir() string    { return filepath.Join(p.host.Dir, "state") }
 func (p *pluginProcess) socket() string      { return filepath.Join(p.host.Dir, "plugin.sock") }
 func (p *pluginProcess) adminSocket() string { return filepath.Join(p.stateDir(), "admin.sock") }
+func (p *pluginProcess) clockFile() string   { return filepath.Join(p.host.Dir, "clock") }
+
+// setClockAhead sets the difference between the real time and that of this and all later processes.
+func (p *pluginProcess) setClockAhead(offset time.Duration) {
+	draft := p.clockFile() + ".new"
+	if err := os.WriteFile(draft, []byte(offset.String()), 0o600); err != nil {
+		p.t.Fatal(err)
+	}
+	if err := os.Rename(draft, p.clockFile()); err != nil {
+		p.t.Fatal(err)
+	}
+}
 
 func (p *pluginProcess) start() {
 	if err := os.MkdirAll(p.stateDir(), 0o700); err != nil {
 		p.t.Fatal(err)
 	}
-	cmd := p.host.Inside(harness.Suite.Weft, "serve", "--state", p.stateDir(), "--socket", p.socket())
+	cmd := p.host.Inside(p.program, "serve", "--state", p.stateDir(), "--socket", p.socket())
 	cmd.Env = append(cmd.Env, p.settings...)
+	cmd.Env = append(cmd.Env, clock.OffsetVariable+"="+p.clockFile())
 	cmd.Stdout, cmd.Stderr = &p.log, &p.log
 	if err := cmd.Start(); err != nil {
 		p.t.Fatal(err)

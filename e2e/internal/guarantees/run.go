@@ -11,13 +11,17 @@ import (
 
 // These are the guarantees, and the parts of them that are told apart while a history shrinks.
 const (
-	addressStays      = "the address stays"
-	addressIsUnique   = "no address is on two containers"
-	addressReturns    = "an address that nobody will use again returns"
-	containersRun     = "containers come back"
-	containersReached = "containers are reached"
-	closedStaysClosed = "closed stays closed"
-	commandsWork      = "ordinary commands work"
+	addressStays         = "the address stays"
+	addressIsUnique      = "no address is on two devices"
+	ownerDecides         = "a container has the address that its owner chose"
+	leasesAreKept        = "containers have valid leases"
+	conflictsAreReported = "conflicts are reported"
+	routerIsFollowed     = "a start takes the right gateway"
+	addressReturns       = "an address that nobody will use again returns"
+	containersRun        = "containers come back"
+	containersReached    = "containers are reached"
+	closedStaysClosed    = "closed stays closed"
+	commandsWork         = "ordinary commands work"
 )
 
 // Violation is a broken guarantee.

@@ -11,7 +11,7 @@ import (
 // Way is a way to run a history.
 type Way string
 
-// These are the ways. The first two play the same histories.
+// These are the ways. The first two play the same histories, but time passes only in the first.
 const (
 	Quick   Way = "quick"   // one host; the test makes the engine's calls
 	Docker  Way = "docker"  // one host with a real engine
@@ -20,11 +20,17 @@ const (
 	Swarm   Way = "swarm"   // three managers with real engines
 )
 
-func (w Way) scenario() scenario {
-	return map[Way]scenario{
-		Quick: hostScenario, Docker: hostScenario, Pinned: pinnedScenario, Cluster: clusterScenario, Swarm: swarmScenario,
+// scenarios returns those from which the seeds choose in turn. The model of the first one knows the events of all.
+func (w Way) scenarios() []scenario {
+	oneHost := []scenario{lanScenario, hostScenario, lanScenario}
+	return map[Way][]scenario{
+		Quick: oneHost, Docker: oneHost, Pinned: {pinnedScenario}, Cluster: {clusterScenario}, Swarm: {swarmScenario},
 	}[w]
 }
+
+func (w Way) scenario() scenario { return w.scenarios()[0] }
+
+func (w Way) canPlay(e Event) bool { return w == Quick || !e.needsClock() }
 
 // scenario says which histories there are.
 type scenario struct {
@@ -32,7 +38,8 @@ type scenario struct {
 	commands, incidents         []syntax
 	commandsInARow              int // It makes commands more frequent than incidents, which take much longer.
 	newModel                    func() stateMachine
-	drawNetworks                func(*rapid.T) []string // It chooses the networks of one history.
+	drawNetworks                func(*rapid.T) []string                     // It chooses the networks of one history.
+	drawOpening                 func(t *rapid.T, networks []string) []Event // It may be nil.
 }
 
 // stateMachine is the part of a model that makes histories.
@@ -67,18 +74,20 @@ func (sc scenario) events(s syntax) []Event {
 }
 
 // allEvents returns every event that a history can contain.
-func (sc scenario) allEvents() []Event {
+func (w Way) allEvents() []Event {
 	var all []Event
-	for _, s := range slices.Concat(sc.commands, sc.incidents) {
-		all = append(all, sc.events(s)...)
+	for _, sc := range w.scenarios() {
+		for _, s := range slices.Concat(sc.commands, sc.incidents) {
+			all = append(all, sc.events(s)...)
+		}
 	}
-	return all
+	return slices.DeleteFunc(all, func(e Event) bool { return !w.canPlay(e) })
 }
 
 // Labels returns the labels of all events, sorted.
 func Labels(way Way) []string {
 	var labels []string
-	for _, e := range way.scenario().allEvents() {
+	for _, e := range way.allEvents() {
 		labels = append(labels, e.Label())
 	}
 	slices.Sort(labels)

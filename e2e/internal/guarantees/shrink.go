@@ -37,7 +37,7 @@ func Shrink(way Way, h History, fails func(History) History) History {
 
 // possiblePart returns a history without the events that make no sense at their place.
 func possiblePart(way Way, h History) History {
-	g := newGenerator(way)
+	g := newGenerator(way, way.scenario())
 	for _, e := range h {
 		g.add(e)
 	}

@@ -3,7 +3,6 @@
 package guarantees
 
 import (
-	"os"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
@@ -21,21 +20,31 @@ const (
 type site struct {
 	t      *testing.T
 	lan    *harness.LAN
-	dhcp   *harness.Dnsmasq
+	router *router
 	camera *harness.Machine
+	modem  *harness.Machine // nil without a second card
+
+	phone, printer, laptop *device
 }
 
 // quickARP is a script that makes a device check its neighbors often. Otherwise, a history would wait for a minute
 // whenever an announcement is lost because the cable is out.
 const quickARP = `
-cd /proc/sys/net/ipv4/neigh/eth0
-echo 100 >retrans_time_ms; echo 1000 >base_reachable_time_ms; echo 1 >delay_first_probe_time
+for family in ipv4 ipv6; do
+	cd /proc/sys/net/$family/neigh/eth0
+	echo 100 >retrans_time_ms; echo 1000 >base_reachable_time_ms; echo 1 >delay_first_probe_time
+done
 `
 
 func newSite(t *testing.T) *site {
 	t.Helper()
 	lan := newLAN(t, harness.Host4)
-	return &site{t: t, lan: lan, dhcp: startDHCP(t, lan), camera: harness.NewMachine(t, "camera", "")}
+	return &site{
+		t: t, lan: lan, router: startDHCP(t, lan), camera: harness.NewMachine(t, "camera", ""),
+		phone:   &device{t: t, lan: lan, name: "phone", own: "198.51.100.91"},
+		printer: &device{t: t, lan: lan, name: "printer", own: "198.51.100.92"},
+		laptop:  &device{t: t, lan: lan, name: "laptop", own: "198.51.100.93"},
+	}
 }
 
 // newLAN returns a switch with a router. The router sends to the host at nextHop what is not for the LAN, and so tries
@@ -47,23 +56,15 @@ func newLAN(t *testing.T, nextHop string) *harness.LAN {
 	return lan
 }
 
-func startDHCP(t *testing.T, lan *harness.LAN) *harness.Dnsmasq {
-	t.Helper()
-	dhcp := lan.DHCP(t, firstCard, harness.Client4, "198.51.100.160", "198.51.100.171")
-	// By default, dnsmasq hashes the MAC address, which differs in each run of a history.
-	dhcp.Stop()
-	dhcp.Args = append(dhcp.Args, "--dhcp-sequential-ip")
-	dhcp.Start(t)
-	return dhcp
-}
-
 func (s *site) sh(m *harness.Machine, script string) {
 	m.Net(s.t, "sh", "-ec", script)
 }
 
 // configure does what a host's own configuration does at boot, after the card has its address.
 func (s *site) configure(host *harness.Machine, m *model) {
-	addDefaultRoute(s.t, host)
+	s.configureCards(host, m)
+	s.awaitCarrier(host, m.card)
+	host.Net(s.t, "ip", "route", "add", "default", "via", m.routerAddress)
 	if m.cableOut {
 		setCable(s.t, s.lan, hostName, "down")
 	}
@@ -101,12 +102,6 @@ func addDefaultRoute(t *testing.T, host *harness.Machine) {
 	host.Net(t, "ip", "route", "add", "default", "via", harness.Client4)
 }
 
-func (s *site) renameCard(host *harness.Machine, name string) {
-	old := otherCardName(name)
-	s.sh(host, "ip link set "+old+" down; ip link set "+old+" name "+name+"; ip link set "+name+" up\n"+
-		"ip route add default via "+harness.Client4)
-}
-
 // loadFirewall loads the firewall of docs/firewall.md, without a rule for any port.
 func (s *site) loadFirewall(host *harness.Machine) {
 	host.Net(s.t, "nft", `table inet filter {
@@ -116,12 +111,4 @@ func (s *site) loadFirewall(host *harness.Machine) {
 			meta mark and 0x10000000 != 0 accept
 		}
 	}`)
-}
-
-func (s *site) resetRouter() {
-	s.dhcp.Stop()
-	if err := os.Remove(s.dhcp.File("leases")); err != nil {
-		s.t.Fatal(err)
-	}
-	s.dhcp.Start(s.t)
 }

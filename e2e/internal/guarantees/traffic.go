@@ -30,11 +30,12 @@ type datagram struct {
 
 // traffic has the sockets of all parties during one check.
 type traffic struct {
-	t       *testing.T
-	check   string
-	clients map[string]*net.UDPConn
-	sockets []*net.UDPConn
-	readers sync.WaitGroup
+	t        *testing.T
+	check    string
+	clients  map[string]*net.UDPConn
+	clients6 map[string]*net.UDPConn
+	sockets  []*net.UDPConn
+	readers  sync.WaitGroup
 
 	mu               sync.Mutex
 	arrived, replied map[path]bool
@@ -42,21 +43,26 @@ type traffic struct {
 
 func newTraffic(t *testing.T) *traffic {
 	t.Helper()
-	return &traffic{t: t, check: rand.Text(), clients: map[string]*net.UDPConn{}, arrived: map[path]bool{}, replied: map[path]bool{}}
+	return &traffic{
+		t: t, check: rand.Text(), clients: map[string]*net.UDPConn{}, clients6: map[string]*net.UDPConn{},
+		arrived: map[path]bool{}, replied: map[path]bool{},
+	}
 }
 
 // join opens a party's sockets in the namespace of the calling thread.
 func (tr *traffic) join(party string, sourcePort uint16) {
-	tr.clients[party] = tr.listen(party, sourcePort)
-	tr.listen(party, privatePort)
-	tr.listen(party, publicPort)
+	tr.clients[party] = tr.listen(party, "udp4", sourcePort)
+	tr.listen(party, "udp4", privatePort)
+	tr.listen(party, "udp4", publicPort)
+	tr.clients6[party] = tr.listen(party, "udp6", sourcePort)
+	tr.listen(party, "udp6", privatePort)
 }
 
-func (tr *traffic) listen(party string, port uint16) *net.UDPConn {
+func (tr *traffic) listen(party, network string, port uint16) *net.UDPConn {
 	var conn *net.UDPConn
 	// A process that another history is starting has copies of the last check's sockets until its exec.
 	waittest.For(tr.t, "open a socket of "+party, func() (err error) {
-		conn, err = net.ListenUDP("udp4", &net.UDPAddr{Port: int(port)})
+		conn, err = net.ListenUDP(network, &net.UDPAddr{Port: int(port)})
 		return err
 	})
 	packets := ipv4.NewPacketConn(conn)
@@ -68,7 +74,8 @@ func (tr *traffic) listen(party string, port uint16) *net.UDPConn {
 	return conn
 }
 
-// read records what arrives at a socket until it is closed, and replies to requests from the address that they reached.
+// read records what arrives at a socket until it is closed, and replies to requests: over IPv4, from the address that
+// they reached.
 func (tr *traffic) read(party string, conn *ipv4.PacketConn) {
 	buf := make([]byte, 512)
 	for {
@@ -86,7 +93,11 @@ func (tr *traffic) read(party string, conn *ipv4.PacketConn) {
 		}
 		d.Receiver = party
 		tr.note(tr.arrived, d)
-		_, _ = conn.WriteTo(d.encode(), &ipv4.ControlMessage{Src: received.Dst}, sender) // A lost reply shows as a closed path.
+		var source *ipv4.ControlMessage
+		if d.To.Addr().Is4() {
+			source = &ipv4.ControlMessage{Src: received.Dst}
+		}
+		_, _ = conn.WriteTo(d.encode(), source, sender) // A lost reply shows as a closed path.
 	}
 }
 
@@ -103,7 +114,11 @@ func (tr *traffic) note(set map[path]bool, d datagram) {
 
 func (tr *traffic) send(p path) {
 	request := datagram{Check: tr.check, From: p.from, To: p.to}
-	_, _ = tr.clients[p.from].WriteToUDPAddrPort(request.encode(), p.to) // A closed path may have no route.
+	client := tr.clients[p.from]
+	if p.to.Addr().Is6() {
+		client = tr.clients6[p.from]
+	}
+	_, _ = client.WriteToUDPAddrPort(request.encode(), p.to) // A closed path may have no route.
 }
 
 // seen returns the paths on which a request has arrived, and those on which a reply has come back too.

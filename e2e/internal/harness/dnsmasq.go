@@ -10,7 +10,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
@@ -48,6 +50,20 @@ func (s *Dnsmasq) Start(tb testing.TB) {
 
 // Stop kills the server without letting it clean up.
 func (s *Dnsmasq) Stop() { KillProcess(s.cmd) }
+
+// Shutdown ends the server between two messages, so that its lease file is complete.
+func (s *Dnsmasq) Shutdown() {
+	ended := make(chan error, 1)
+	go func() { ended <- s.cmd.Wait() }()
+	for {
+		_ = s.cmd.Process.Signal(syscall.SIGTERM) // It may have ended already.
+		select {
+		case <-ended:
+			return
+		case <-time.After(100 * time.Millisecond): // dnsmasq can miss a signal while it starts.
+		}
+	}
+}
 
 func (s *Dnsmasq) Log(tb testing.TB) string {
 	tb.Helper()

@@ -1,0 +1,59 @@
+//go:build e2e
+
+package guarantees
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/testutil/waittest"
+)
+
+// shownStatus is the part of weft status --json that tells a user about leases and conflicts.
+type shownStatus struct {
+	Pools []struct {
+		DHCP struct{ Leases []shownLease }
+	}
+	Endpoints []struct{ Conflicts []shownConflict }
+}
+
+type shownLease struct {
+	Address netip.Addr
+	Expires time.Time
+	Trouble string
+}
+
+type shownConflict struct {
+	Address netip.Addr
+	MAC     string
+}
+
+func (r *runner) status() (s shownStatus) {
+	waittest.For(r.t, "weft's status", func() error { return admin.Get(r.t.Context(), r.engine.adminSocket(), admin.PathStatus, &s) })
+	return s
+}
+
+// lease returns the lease of an address, which is empty if there is none.
+func (s shownStatus) lease(ip netip.Addr) shownLease {
+	for _, pool := range s.Pools {
+		for _, l := range pool.DHCP.Leases {
+			if l.Address == ip {
+				return l
+			}
+		}
+	}
+	return shownLease{}
+}
+
+func (l shownLease) isGood() bool { return l.Address.IsValid() && l.Trouble == "" }
+
+func (s shownStatus) hasConflict(ip netip.Addr, mac string) bool {
+	for _, endpoint := range s.Endpoints {
+		if slices.Contains(endpoint.Conflicts, shownConflict{ip, mac}) {
+			return true
+		}
+	}
+	return false
+}
