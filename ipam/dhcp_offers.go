@@ -97,7 +97,7 @@ func (i *IPAM) holdOffer(ctx context.Context, q *leaseRequest, offer dhcp.Lease)
 			p.mu.Unlock()
 			return i.rejectPinnedOffer(ctx, p, q.record.Station, offer)
 		}
-		if q.want != a {
+		if q.rules.Fixed() != a {
 			if err := p.leases.Again(offer); err != nil {
 				p.mu.Unlock()
 				return err

@@ -29,11 +29,10 @@ func (b *Book) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Leas
 	if s.MAC == old.MAC {
 		what = "the endpoint's options"
 	}
-	offer, oerr := h.Offer(ctx, link, s, false)
-	if oerr != nil {
+	has := b.offeredTo(ctx, s)
+	if !has.IsValid() {
 		return got, fmt.Errorf("%s: %w", what, err)
 	}
-	has := offer.Address.Addr()
 	if s.MAC == old.MAC {
 		return got, fmt.Errorf("%s: the DHCP server on %s has %s for it, and the engine sent the options only after %s was leased; "+
 			"create the network with --ipam-opt OPTION.CONTAINER=VALUE instead (such as client_id.web=…), "+
@@ -41,6 +40,16 @@ func (b *Book) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Leas
 			what, link, has, a, b.subnet, has, has)
 	}
 	return got, &OtherAddressError{Link: link, MAC: s.MAC, Leased: a, Offered: has}
+}
+
+// offeredTo returns the address that a server offers to a client, or the zero Addr. The request names the pool's subnet,
+// by which it finds the LAN if another card has taken the link's name.
+func (b *Book) offeredTo(ctx context.Context, s dhcp.Identity) (a netip.Addr) {
+	_, _ = b.host.AcquireAfter(ctx, b.link, s, netip.Addr{}, b.subnet, func(offer dhcp.Lease) error {
+		a = offer.Address.Addr()
+		return errServerAnswers
+	})
+	return a
 }
 
 // OtherAddressError says that a server refuses a leased address to the endpoint's MAC address, and offers another.

@@ -60,6 +60,7 @@ func (b *Book) Granted(l dhcp.Lease) {
 	b.optionalUntil = time.Time{}
 	if held := b.leases[l.Address.Addr()]; held != nil {
 		held.acknowledged = true
+		delete(b.declined, l.Address.Addr()) // if the device is still there, the probe finds it again
 	}
 	b.Unlock()
 	b.warnOfChanges(dhcp.Lease{}, l)

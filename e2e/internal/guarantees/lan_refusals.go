@@ -96,6 +96,9 @@ func (r *runner) noteRefusal(at attachment) {
 	r.refusedLately[at.container] = true
 	r.client(at.container).countUnknown = true
 	fixed := r.model.fixedAddress(at)
+	if fixed.IsValid() {
+		r.client(at.container).mayHold = true // weft requests the previous address again.
+	}
 	if fixed.IsValid() && r.site.deviceAt(fixed) != nil {
 		r.addresses.displace(at, fixed)
 	}
