@@ -2,6 +2,7 @@ package ipam
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -89,5 +90,10 @@ func (i *IPAM) noteConflict(r addressRequest, a netip.Addr, why error) {
 		i.log.WithField("pool", p.Prefix.String()).WithError(why).Infof("%s cannot have its address; its previous task may still run", r.name)
 	default:
 		p.leases.Decline(l, why)
+		var device probehint.InUseError
+		otherMAC := errors.As(why, &device) && device.MAC != l.Station.MAC
+		if l.OwnMAC != [6]byte{} && !otherMAC {
+			l.Void = true // the device may have taken over the MAC address with which the client asked, and so its lease
+		}
 	}
 }

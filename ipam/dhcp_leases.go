@@ -127,9 +127,6 @@ func (i *IPAM) endLease(ctx context.Context, p *pool, a netip.Addr) {
 		Ran:           i.now().Sub(l.Started),
 	}
 	hadContainer := !l.Asking && !l.Conflict
-	if l.Conflict && l.OwnMAC != [6]byte{} {
-		l.Void = true // the device may have taken over the MAC address with which the client asked, and so its lease
-	}
 	p.mu.Unlock()
 	if hadContainer {
 		i.clients.EndFirstRun(name)
