@@ -88,7 +88,7 @@ func (i *IPAM) releaseIdle(ctx context.Context, idle []idleLease) {
 	for _, l := range idle {
 		p := cmp.Or(l.pool, i.successorOf(ctx, l))
 		if p == nil {
-			i.dhcp.ReleaseIdle(ctx, l.from.DHCP(), l.Record)
+			i.dhcp.ReleaseIdle(ctx, i.linkOfRemoved(ctx, l.from), l.Record)
 			continue
 		}
 		if in, _ := i.dhcp.Find(l.Address, p.leases.Beside); in == nil {
@@ -103,6 +103,15 @@ func (i *IPAM) clearWay(ctx context.Context, fixed netip.Addr, obstacles []idleL
 	if slices.ContainsFunc(obstacles, func(l idleLease) bool { return l.Address == fixed }) {
 		i.dhcp.AwaitRelease(ctx, fixed)
 	}
+}
+
+// linkOfRemoved returns the link to the LAN of a removed network. It may have been renamed since.
+func (i *IPAM) linkOfRemoved(ctx context.Context, k space.Pool) string {
+	link, err := i.lanInterface(ctx, k.Prefix)
+	if err != nil || !i.sameLAN(ctx, k.DHCP(), link, k.Prefix) {
+		return k.DHCP()
+	}
+	return link
 }
 
 // successorOf returns a pool on the LAN of an idle lease whose network is removed, or nil.

@@ -159,3 +159,18 @@ func (r *runner) checkDeclined(ip netip.Addr) error {
 		return nil
 	})
 }
+
+// checkRouterIsNotFlooded fails if weft has requested an address far more often during an event than a start or a renewal
+// needs.
+func (r *runner) checkRouterIsNotFlooded() error {
+	const mostGrants = 20
+	log := r.site.router.dnsmasq.Log(r.t)
+	news := log[min(r.routerLogRead, len(log)):]
+	r.routerLogRead = len(log)
+	for _, ip := range routerRange {
+		if n := countMessages(news, "DHCPACK", ip); n > mostGrants {
+			return violationf(leasesAreKept, "the router has had to grant %s %d times during one event", ip, n)
+		}
+	}
+	return nil
+}

@@ -30,6 +30,7 @@ type runner struct {
 	refusedLately       map[string]bool        // the names whose last start has failed, perhaps after a probe that still counts
 	skipped             time.Duration          // how far the clocks are ahead
 	silentAt, silent6At time.Time              // when DHCP and DHCPv6 last may have got no answer
+	routerLogRead       int                    // the length of the router's log after the last event
 
 	// These describe the present event.
 	stepBegan                   time.Time
@@ -79,7 +80,7 @@ func (r *runner) step(e Event) error {
 	if r.way == Pinned {
 		return r.checkPaths()
 	}
-	for _, check := range []func() error{r.checkConflicts, r.checkLeases, r.checkSecondCard, r.checkPaths} {
+	for _, check := range []func() error{r.checkConflicts, r.checkLeases, r.checkRouterIsNotFlooded, r.checkSecondCard, r.checkPaths} {
 		if err := check(); err != nil {
 			return err
 		}

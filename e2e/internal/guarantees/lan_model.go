@@ -25,7 +25,6 @@ type lanModel struct {
 
 	twoCards      bool
 	replacedCards int
-	hadOtherName  bool // the card was renamed at some time
 	cardRenamed   bool // since the plugin's start, so that weft may not have stored the name yet
 }
 
@@ -50,16 +49,6 @@ func (m *model) isOnlyLAN(network string) bool {
 		}
 	}
 	return m.networks[network] != nil && catalog[network].isRoomyLAN()
-}
-
-// knowsRoutersCard reports whether weft can tell by which card the leases of removed networks are released.
-func (m *model) knowsRoutersCard() bool {
-	for _, n := range m.networks {
-		if n.dhcp {
-			return true
-		}
-	}
-	return !m.hadOtherName
 }
 
 // possibleOnLAN has the conditions of the events and options of [lanScenario]. Only the runner knows addresses, and has more.
@@ -118,7 +107,6 @@ func (m *model) canBoot(option string) bool {
 // applyOnLAN follows an event that the rest of the model already contains.
 func (m *model) applyOnLAN(e Event) {
 	m.begun = true
-	m.hadOtherName = m.hadOtherName || m.card != firstCard
 	switch e.Kind {
 	case lastRelease, upgrade:
 		m.lastRelease = e.Kind == lastRelease

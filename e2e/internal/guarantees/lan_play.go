@@ -90,8 +90,6 @@ func (r *runner) canPlay(e Event) bool {
 		ip := r.addressFor(e)
 		free := ip.IsValid() && r.userOf(ip) == "" && r.site.deviceAt(ip) == nil && !slices.Contains(routerReservations, ip)
 		return free && catalog[r.lastRun(e.Container).network].isRoomyLAN() && !r.refusedLately[e.Container] && !placeholders.Contains(ip)
-	case releaseRemoved, forget:
-		return r.model.knowsRoutersCard()
 	case phoneJoins:
 		return len(r.unused(routerRange)) > 0
 	case routerReserves:

@@ -202,7 +202,11 @@ func (r *router) write(table leaseTable) {
 
 // count returns how many messages of a type about an address the router has logged.
 func (r *router) count(messageType string, ip netip.Addr) int {
-	return strings.Count(r.dnsmasq.Log(r.t), fmt.Sprintf("%s(%s) %s ", messageType, firstCard, ip))
+	return countMessages(r.dnsmasq.Log(r.t), messageType, ip)
+}
+
+func countMessages(log, messageType string, ip netip.Addr) int {
+	return strings.Count(log, fmt.Sprintf("%s(%s) %s ", messageType, firstCard, ip))
 }
 
 // setAddresses gives the router the addresses of the model.
