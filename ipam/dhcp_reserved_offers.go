@@ -43,12 +43,16 @@ func (i *IPAM) rejectReservedOffer(ctx context.Context, q *leaseRequest, offer d
 			"reserve it on the server too, or choose one outside the server's range", a, owner)
 		return nil
 	}
-	i.setOfferAside(ctx, q, offer)
+	ctx, cancel := context.WithTimeout(ctx, reclaimTime)
+	defer cancel()
+	_ = i.dhcp.TurnDown(ctx, p.DHCP(), q.record.Station, offer) // after a failure, the server repeats its offer
+	i.setAside(ctx, q, a)
 	return fmt.Errorf("%w: %s offers %s, which is reserved for %s; start that container first", dhcp.ErrNoOffer, offer.Server, a, owner)
 }
 
 // rejectDeclinedOffer sets an address aside that the server offers although weft has just declined it. A server that
-// assigns in sequence, and has forgotten the DHCPDECLINE, would offer nothing else.
+// assigns in sequence, and has forgotten the DHCPDECLINE, would offer nothing else. The offer is not turned down, which
+// takes a second for each device: the servers that hold their offers also remember a DHCPDECLINE.
 func (i *IPAM) rejectDeclinedOffer(ctx context.Context, q *leaseRequest, offer dhcp.Lease) error {
 	p, a := q.pool, offer.Address.Addr()
 	if in, _ := i.dhcp.Find(a, p.leases.Beside); in != nil {
@@ -57,19 +61,18 @@ func (i *IPAM) rejectDeclinedOffer(ctx context.Context, q *leaseRequest, offer d
 	p.mu.Lock()
 	err := p.leases.Again(offer)
 	p.mu.Unlock()
-	if err != nil && !slices.Contains(q.setAside, a) && !shortOfTime(ctx) {
-		i.setOfferAside(ctx, q, offer)
+	if err != nil && !slices.Contains(q.setAside, a) {
+		i.setAside(ctx, q, a)
 	}
 	return err
 }
 
-func (i *IPAM) setOfferAside(ctx context.Context, q *leaseRequest, offer dhcp.Lease) {
-	p, a := q.pool, offer.Address.Addr()
+// setAside leases an address for the second client. If that fails, the server repeats its offer.
+func (i *IPAM) setAside(ctx context.Context, q *leaseRequest, a netip.Addr) {
+	p := q.pool
 	q.setAside = append(q.setAside, a)
 	ctx, cancel := context.WithTimeout(ctx, reclaimTime)
 	defer cancel()
-	// After any failure here, the server repeats its offer.
-	_ = i.dhcp.TurnDown(ctx, p.DHCP(), q.record.Station, offer)
 	key := setAsideKey(a)
 	_ = p.leases.AcquireIdle(ctx, key, i.dhcp.Client(p.Space, key, options.MAC{}), a)
 }
