@@ -63,8 +63,10 @@ func (r *record) choose(q Request, handedOver func(origin string) bool) Client {
 			return true
 		}
 		if link := linkOf(c); link != q.Pool.DHCP() {
-			// A client that never got a lease is reused too. Otherwise it would compete with the new one later.
-			otherSubnet := len(c.Addresses) > 0 && !c.AddressIn(q.Pool.Prefix).IsValid()
+			// A client without an address of this IP family is reused too. Otherwise it would compete with the new one later.
+			otherSubnet := slices.ContainsFunc(c.Addresses, func(a netip.Addr) bool {
+				return a.Is4() == q.Pool.Prefix.Addr().Is4() && !q.Pool.Prefix.Contains(a)
+			})
 			return otherSubnet || !q.SameLAN(link)
 		}
 		return false

@@ -3,6 +3,7 @@ package dhcpclients
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
@@ -41,5 +42,18 @@ func TestFullTableDropsOldestThrowawayName(t *testing.T) {
 	}
 	if !slices.Equal(deleted.keys, []string{prefix + "zen_bell0"}) {
 		t.Errorf("deleted %v", deleted.keys)
+	}
+}
+
+func TestClientWithOnlyIPv6AddressLeftFollowsRenamedLink(t *testing.T) {
+	table := New(&deletions{}, logrus.New(), time.Now)
+	table.Adopt(space.Pool{Space: "dhcp=eth0"}, "web", netip.MustParseAddr("2001:db8::5"))
+	got := table.Choose(t.Context(), Request{
+		Pool: space.Pool{Space: "dhcp=enp1s0", Prefix: netip.MustParsePrefix("10.0.0.0/24")}, Name: "web",
+		InUse:   func(string) bool { return false },
+		SameLAN: func(string) bool { return true },
+	})
+	if got.Origin != "dhcp=eth0" {
+		t.Errorf("a new client: %+v", got)
 	}
 }
