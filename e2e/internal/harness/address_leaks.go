@@ -34,13 +34,13 @@ type EngineNetwork struct {
 
 // held returns the addresses that the engine has from a plugin, by subnet: those of containers,
 // gateways and others. It is nil for subnets that a swarm allocates, because the swarm's leader
-// releases them; if the leader changes, later or never.
-func (e *Engine) held() (map[string][]string, error) {
+// releases them; if the leader changes, later or never. routers has the gateways of networks with DHCP.
+func (e *Engine) held() (has map[string][]string, routers []string, err error) {
 	var all []EngineNetwork
 	if err := e.Get("/networks", &all); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	has := map[string][]string{}
+	has = map[string][]string{}
 	var swarm []string
 	for _, n := range all {
 		if n.IPAM.Driver != e.Plugin+":latest" {
@@ -53,7 +53,7 @@ func (e *Engine) held() (map[string][]string, error) {
 			continue
 		}
 		if err := e.Get("/networks/"+n.ID, &n); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		tenant := n.IPAM.Options["tenant"] // a tenant's subnets are listed after its name
 		var addrs []string
@@ -63,6 +63,9 @@ func (e *Engine) held() (map[string][]string, error) {
 			}
 			if c.Gateway != "" {
 				addrs = append(addrs, c.Gateway)
+			}
+			if n.IPAM.Options["dhcp"] != "" {
+				routers = append(routers, c.Gateway)
 			}
 			has[tenant+c.Subnet] = append(has[tenant+c.Subnet], "") // Record the subnet even if it has no addresses.
 		}
@@ -89,7 +92,7 @@ func (e *Engine) held() (map[string][]string, error) {
 	for _, subnet := range swarm {
 		has[subnet] = nil
 	}
-	return has, nil
+	return has, routers, nil
 }
 
 // leaks returns how many addresses each plugin counts as used that have no owner, and describes the
@@ -97,7 +100,7 @@ func (e *Engine) held() (map[string][]string, error) {
 func (e *Engine) leaks(tb testing.TB) (n int, err error) {
 	tb.Helper()
 	for _, p := range e.plugins(tb) {
-		has, err2 := p.held()
+		has, routers, err2 := p.held()
 		s, err3 := p.Status()
 		if err := errors.Join(err2, err3); err != nil {
 			return n, err
@@ -121,6 +124,9 @@ func (e *Engine) leaks(tb testing.TB) (n int, err error) {
 			addrs = slices.DeleteFunc(slices.Clone(addrs), func(a string) bool { return a == x.Gateway })
 			if x.Gateway != "" && x.UsedByAll == 0 {
 				addrs = append(addrs, x.Gateway)
+			}
+			if x.DHCP == nil && x.Gateway == "" { // The subnet's gateway may be that of another network.
+				addrs = slices.DeleteFunc(addrs, func(a string) bool { return slices.Contains(routers, a) })
 			}
 			if x.Server != nil { // Its IPv6 gateway may be the subnet's own address or link-local, which the pool does not count.
 				addrs = slices.DeleteFunc(addrs, func(a string) bool { return strings.HasPrefix(x.Pool, a+"/") || strings.HasPrefix(a, "fe80:") })
