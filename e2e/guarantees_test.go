@@ -48,7 +48,7 @@ const (
 )
 
 var searchPlans = []searchPlan{
-	{way: guarantees.Quick, fixedSeeds: projectSeeds + "," + lanSeeds, length: 80, sideBySide: 24},
+	{way: guarantees.Quick, fixedSeeds: projectSeeds + "," + lanSeeds, length: 80, sideBySide: 8},
 	{way: guarantees.Docker, fixedSeeds: "1", length: 60, sideBySide: 2},
 	{way: guarantees.Pinned, length: 60, sideBySide: 3},
 	{way: guarantees.Cluster, fixedSeeds: "1,2,3,4", length: 60, sideBySide: 6},

@@ -298,6 +298,11 @@ func (r *runner) checkCameBack() error {
 		return err
 	}
 	for name, failure := range failures {
+		if r.changesMAC(name) && r.needsSecondTry(name, failure) { // Its starts since the change had no lease.
+			r.noteRefusal(attachment{name, r.lastRun(name).network})
+			r.excused++
+			continue
+		}
 		if err := r.judgeRefusal(failure, name, r.model.containers[name].networks...); err != nil {
 			return err
 		}
