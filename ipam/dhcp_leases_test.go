@@ -18,7 +18,9 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/supervise"
+	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -311,6 +313,20 @@ func (l *dhcpHost) leaked() (out []netip.Addr) {
 	return out
 }
 
+// confirmStart lets the host confirm the lease of a container that has started without an answer, as from a full server.
+// It returns false if the host reports that it could not.
+func (l *dhcpHost) confirmStart(a netip.Addr) bool {
+	lease := l.only().leases.At(a)
+	if lease == nil || !lease.Unconfirmed() && !lease.Loaded {
+		return true
+	}
+	for range 2 { // after a refused renewal, the host requests a new lease
+		lease.Next = l.clock
+		l.run()
+	}
+	return lease.Trouble == ""
+}
+
 // The process crashes at random disk writes, or between a DHCP request and its reply, or loses the reply. Other clients
 // on the LAN lease and release addresses of the same server.
 func TestLeasesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
@@ -352,6 +368,10 @@ func TestLeasesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 				if have, ok := live[p.Addr()]; ok {
 					r.Fatalf("%s for %q, and %q has it", got, who, have)
 				}
+				if !l.confirmStart(p.Addr()) {
+					l.stopContainers(p.Addr().String()) // as weft doctor advises
+					return
+				}
 				live[p.Addr()] = who
 			},
 			"release": func(r *rapid.T) {
@@ -369,10 +389,11 @@ func TestLeasesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 				if b := p.At(a); b.Name != "" {
 					first = first && b.Rev != 0 // the binding is stored on disk
 				}
+				brief := p.leases.At(a).FirstRun && l.clock.Sub(p.leases.At(a).Started) < dhcprules.BriefRun
 				doing(r, func() string { return l.do("free " + leasedPool + " " + a.String()) })
 				p = l.only()
 				_, leased := l.server.holder(a)
-				if first && !leased && (p.At(a).Name == live[a] || live[a] == "r" && p.ReservedFor(a) != "") {
+				if first && !brief && !leased && (p.At(a).Name == live[a] || live[a] == "r" && p.ReservedFor(a) != "") {
 					r.Fatalf("%s is kept for %s, and not leased any more", a, live[a])
 				}
 				delete(live, a) // the engine never repeats a release
@@ -415,7 +436,10 @@ func TestLeasesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 			},
 		})
 		l.do("unpool " + leasedPool)
-		if left, err := l.left(); err != nil || len(left) > 1 || left[0].Key != "ipam/duid" {
+		left, err := l.left()
+		// Like its client, the displacement of a name outlives the network.
+		left = slices.DeleteFunc(left, func(rec store.Record) bool { return strings.HasPrefix(rec.Key, displacedKeys) })
+		if err != nil || len(left) > 1 || left[0].Key != "ipam/duid" {
 			r.Fatalf("left: %v %v", left, err)
 		}
 		if err := l.bolt.Close(); err != nil {
