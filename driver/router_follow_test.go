@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/probehint"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 var firstRouter, secondRouter = netip.MustParseAddr("10.1.0.1"), netip.MustParseAddr("10.1.0.254")
@@ -170,6 +171,11 @@ func TestEarlierNetworkFollowsRouterOnlyByCommand(t *testing.T) {
 
 	check(r.d.SetFollowRouter(t.Context(), net1, true))
 	r.stopContainer()
+	waittest.Until(t, "the endpoint is deleted, so that its ID is new again", func() bool {
+		r.d.mu.Lock()
+		defer r.d.mu.Unlock()
+		return r.d.networks[net1].endpoints[ep1] == nil
+	})
 	r.runContainer()
 	r.restart()
 	hasGateways(secondRouter, secondRouter)
