@@ -15,6 +15,10 @@ import (
 // durations says how much time passes. The hours end between a lease's renewal time (T1) and its rebinding time (T2).
 var durations = map[string]time.Duration{minutes: 10 * time.Minute, hours: 7 * time.Hour, longOutage: 14 * time.Hour}
 
+// routerBootTime is the least time in which a router loses its leases. Within 200 ms of a lease, weft takes an offer of
+// its address for one that has crossed the request.
+const routerBootTime = 250 * time.Millisecond
+
 // now returns the time of the host and the router.
 func (r *runner) now() time.Time { return time.Now().Add(r.skipped) }
 
@@ -112,6 +116,7 @@ func (r *runner) playNeighbors(e Event) {
 		}
 		router.edit(m, func(table leaseTable) {
 			clear(table)
+			time.Sleep(routerBootTime)
 			if e.Kind == routerMoved {
 				router.setAddresses(m)
 				r.engine.host().Net(r.t, "ip", "route", "replace", "default", "via", m.routerAddress)
