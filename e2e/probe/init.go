@@ -53,6 +53,9 @@ func runInit(args []string, out io.Writer) error {
 	if err := resetSysctls(); err != nil {
 		return err
 	}
+	if err := disableBridgeNetfilter(); err != nil {
+		return err
+	}
 	// The kernel then reaps the orphans that process 1 inherits, usually container shims.
 	signal.Ignore(unix.SIGCHLD)
 	if _, err := io.WriteString(out, "ready\n"); err != nil {
@@ -96,6 +99,18 @@ func resetSysctls() error {
 	}
 	for _, name := range names {
 		if err := os.WriteFile("/proc/sys/net/ipv4/"+name, []byte("0"), 0); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// disableBridgeNetfilter keeps bridged packets out of the IP firewall, as on a host that has not loaded br_netfilter.
+// With that module, a new namespace starts with the opposite. An engine that needs the filter turns it on.
+func disableBridgeNetfilter() error {
+	for _, firewall := range []string{"iptables", "ip6tables", "arptables"} {
+		err := os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-"+firewall, []byte("0"), 0)
+		if err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
 	}

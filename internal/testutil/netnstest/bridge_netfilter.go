@@ -14,18 +14,25 @@ func HasBridgeNetfilter() bool {
 	return err == nil
 }
 
+// NeedBridgeNetfilter skips and lists a test if br_netfilter is not loaded. In `make test-all` the test fails.
+func NeedBridgeNetfilter(tb testing.TB) {
+	tb.Helper()
+	if HasBridgeNetfilter() {
+		return
+	}
+	defer listIfSkipped(tb, "modprobe br_netfilter")
+	tiertest.OnlyAll(tb, "needs br_netfilter, which this machine has not loaded")
+	tb.Fatal("needs br_netfilter; type: modprobe br_netfilter")
+}
+
 // FilterBridges sets whether bridged packets pass the IP firewall, in the network namespace of the calling thread.
-// Without br_netfilter they never do, and a test that needs them to is skipped and listed. In `make test-all` it fails.
+// Without br_netfilter they never do.
 func FilterBridges(tb testing.TB, on bool) {
 	tb.Helper()
-	if !HasBridgeNetfilter() {
-		if !on {
-			return
-		}
-		defer listIfSkipped(tb, "modprobe br_netfilter")
-		tiertest.OnlyAll(tb, "needs br_netfilter, which this machine has not loaded")
-		tb.Fatal("needs br_netfilter; type: modprobe br_netfilter")
+	if !on && !HasBridgeNetfilter() {
+		return
 	}
+	NeedBridgeNetfilter(tb)
 	value := "0"
 	if on {
 		value = "1"
