@@ -166,7 +166,7 @@ func TestInstallReplacesDamagedPlugin(t *testing.T) {
 func TestInstallMendsPowerCutAfterUnflushedUpgrade(t *testing.T) {
 	harness.OnlyNightly(t, "Docker waits for the damaged plugin")
 	t.Parallel()
-	earlier := releasetest.Bundle(t, "0bd4ab39")
+	earlier := releasetest.Bundle(t, releasetest.FirstStable)
 	h := newPowerCutHost(t, nil)
 	h.startWorkload(t)
 	h.FlushDisks(t)

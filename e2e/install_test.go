@@ -120,7 +120,7 @@ func (h installHost) firewallCmd(t *testing.T, args ...string) string {
 
 func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, installOverRelease, releasetest.Last, releaseWithoutUpgrade)
+	releasetest.ForEach(t, installOverRelease, releasetest.Last, releasetest.FirstStable, releaseWithoutUpgrade)
 }
 
 func installOverRelease(t *testing.T, commit string) {
@@ -167,10 +167,15 @@ func installOverRelease(t *testing.T, commit string) {
 	h.wantNoWeft(t)
 }
 
-func TestCommandOfLastReleaseUpgradesWithThisBundle(t *testing.T) {
+func TestCommandOfEarlierReleaseUpgradesWithThisBundle(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "an upgrade by the command of the last release")
-	earlier := filepath.Join(releasetest.Bundle(t, releasetest.Last), "rootfs/weft")
+	harness.OnlyNightly(t, "an upgrade by the command of an earlier release")
+	releasetest.ForEach(t, upgradeByEarlierCommand, releasetest.Last, releasetest.FirstStable)
+}
+
+func upgradeByEarlierCommand(t *testing.T, commit string) {
+	t.Helper()
+	earlier := filepath.Join(releasetest.Bundle(t, commit), "rootfs/weft")
 	h := newInstallHost(t, nil)
 	runScript(t, h.Engine, h.busEnv()+" "+earlier+" install")
 	runScript(t, h.Engine, "weft upgrade "+harness.Suite.Bundle)

@@ -74,7 +74,7 @@ func TestStartTakesNewRouter(t *testing.T) {
 func TestDoctorCuresGatewayOfEarlierNetwork(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "a new router for a network of 1.0.0")
-	earlier := releasetest.Bundle(t, "0bd4ab39")
+	earlier := releasetest.Bundle(t, releasetest.FirstStable)
 	h := newInstallHost(t, nil)
 	e := h.Engine
 	e.Must(t, "plugin", "create", harness.PluginName, earlier)

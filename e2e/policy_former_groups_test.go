@@ -51,21 +51,27 @@ func wantGroupMissing(t *testing.T, e *harness.Engine, want bool) {
 	}
 }
 
-func wantDowngradeRefused(t *testing.T, e *harness.Engine) {
+func wantDowngradeRefused(t *testing.T, e *harness.Engine, bundle string) {
 	t.Helper()
-	_, err := e.AsUser(harness.Suite.Weft, "upgrade", releasetest.Bundle(t, "0bd4ab39"))
+	_, err := e.AsUser(harness.Suite.Weft, "upgrade", bundle)
 	if err == nil || !strings.Contains(err.Error(), "has lost its option group") {
 		t.Errorf("going back to 1.0.0: got %v, want a refusal", err)
 	}
 }
 
-// The container first runs under the last release. Its successor sends from its first moment.
+// The container first runs under an earlier release. Its successor sends from its first moment.
 func TestContainerWithoutGroupOptionStaysDenied(t *testing.T) {
 	t.Parallel()
 	needContainerNames(t)
+	releasetest.ForEach(t, loseGroupOptionAfterUpgrade, releasetest.Last, releasetest.FirstStable)
+}
+
+func loseGroupOptionAfterUpgrade(t *testing.T, commit string) {
+	t.Helper()
+	earlier := releasetest.Bundle(t, commit)
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
-	replacePluginFiles(t, e, releasetest.Bundle(t, releasetest.Last))
+	replacePluginFiles(t, e, earlier)
 	e.WeftNetwork(t, "net1", "--subnet", net1, "-o", "deny=cam -> any")
 	const addr = "10.201.0.200"
 	e.Run(t, "vault", "--network", "net1", "--ip", addr, "--restart", "always")
@@ -78,7 +84,7 @@ func TestContainerWithoutGroupOptionStaysDenied(t *testing.T) {
 		wantGroupMissing(t, e, true)
 		untouched(t, vault, when)
 	}
-	wantDowngradeRefused(t, e)
+	wantDowngradeRefused(t, e, renumberedBundle(t, "1.0.0"))
 	check("after the edit")
 	e.KillPlugin(t)
 	e.WaitPlugin(t)
@@ -152,7 +158,7 @@ func TestFormerGroupsHoldAcrossHosts(t *testing.T) {
 	harness.OnlyNightly(t, "two engines; before landing, see TestContainerWithoutGroupOptionStaysDenied")
 	all := harness.NewMembers(t, 2)
 	all.Join(t)
-	replacePluginFiles(t, all[1], releasetest.Bundle(t, "0bd4ab39"))
+	replacePluginFiles(t, all[1], releasetest.Bundle(t, releasetest.FirstStable))
 	all.Network(t, "blue", "-o", "policy=closed", "-o", "allow="+camAllow, "-o", "deny="+camDeny)
 	all[0].Run(t, "cam", "--network", "name=blue,driver-opt=group=cam")
 	server := []string{harness.Image, "/probe", "serve", "tcp:80", "tcp:8080", "udp:53", "udp:5353"}
@@ -165,12 +171,12 @@ func TestFormerGroupsHoldAcrossHosts(t *testing.T) {
 	replacePluginFiles(t, all[1], harness.Suite.Bundle)
 	checkCells(t, "after the upgrade", list, withFormerCam)
 
-	wantDowngradeRefused(t, all[1])
+	wantDowngradeRefused(t, all[1], releasetest.Bundle(t, releasetest.FirstStable))
 	if _, err := all[0].AsUser(harness.Suite.Weft, "upgrade", harness.Suite.Bundle); err != nil {
 		t.Errorf("upgrade to the command's own bundle: %v", err)
 	}
 	all[0].Must(t, "rm", "-f", "cam")
-	if _, err := all[0].AsUser(harness.Suite.Weft, "upgrade", releasetest.Bundle(t, "0bd4ab39")); err != nil {
+	if _, err := all[0].AsUser(harness.Suite.Weft, "upgrade", releasetest.Bundle(t, releasetest.FirstStable)); err != nil {
 		t.Errorf("going back to 1.0.0 without the container: %v", err)
 	}
 }

@@ -13,11 +13,16 @@ import (
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
-// TestUpgradeAndRebootKeepDHCPAddresses upgrades the last release on a host with a board. The stored DUID must win over
-// one that derives from the board, or the router would see new clients.
+// TestUpgradeAndRebootKeepDHCPAddresses upgrades an earlier release on a host with a board. The random DUID of 1.0.0 must
+// win over one that derives from the board, or the router would see new clients.
 func TestUpgradeAndRebootKeepDHCPAddresses(t *testing.T) {
 	t.Parallel()
-	earlier := releasetest.Bundle(t, releasetest.Last)
+	releasetest.ForEach(t, upgradeAndReboot, releasetest.Last, releasetest.FirstStable)
+}
+
+func upgradeAndReboot(t *testing.T, commit string) {
+	t.Helper()
+	earlier := releasetest.Bundle(t, commit)
 	e := harness.NewEngineWith(t, nil, func(e *harness.Engine) { e.Board = &raspberryPi })
 	e.Must(t, "plugin", "rm", harness.PluginName) // The prepared data root comes with the plugin.
 	e.Must(t, "plugin", "create", harness.PluginName, earlier)

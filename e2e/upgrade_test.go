@@ -27,7 +27,7 @@ const releaseWithoutUpgrade = "278611b"
 // leaves the version as it is.
 func TestUpgradeAndDowngradeLoseNoTraffic(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeAndDowngrade, releasetest.Last, releasetest.OldestInCluster)
+	releasetest.ForEach(t, upgradeAndDowngrade, releasetest.Last, releasetest.FirstStable, releasetest.OldestInCluster)
 }
 
 func upgradeAndDowngrade(t *testing.T, commit string) {

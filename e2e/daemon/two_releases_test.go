@@ -279,7 +279,7 @@ func (x *twoReleases) agree(when string) {
 func TestHostsOfTwoReleasesInteroperate(t *testing.T) {
 	t.Parallel()
 	const withoutRoutedGroups = "345d24dc"
-	releasetest.ForEach(t, interoperate, releasetest.Last, withoutRoutedGroups, releasetest.OldestInCluster)
+	releasetest.ForEach(t, interoperate, releasetest.Last, releasetest.FirstStable, withoutRoutedGroups, releasetest.OldestInCluster)
 }
 
 func interoperate(t *testing.T, commit string) {

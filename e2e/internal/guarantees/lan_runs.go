@@ -176,7 +176,7 @@ func (r *runner) observeBesideDevices(promises promisedAddresses, started *lanRu
 // checkGateway checks that a start has taken today's router, or the gateway that the user chose.
 func (r *runner) checkGateway(started *lanRun, state containerState) error {
 	n := r.model.networks[started.network]
-	if len(state.addresses) > 1 || n.followsRouter() && (started.unplugged || n.createdIn.lastRelease) {
+	if len(state.addresses) > 1 || n.followsRouter() && started.unplugged {
 		return nil
 	}
 	want := n.createdIn.routerAddress

@@ -76,7 +76,7 @@ func (r *runner) leaseFallsIdle(ended *lanRun, withEngine bool) {
 	generated := strings.Contains(ended.container, "_")
 	lasted := ended.ended.Sub(ended.began)
 	service := ended.fixed || c.runs > 1 && !c.countUnknown || lasted > briefRun+timeMargin
-	brief := !ended.fixed && c.runs == 1 && !c.countUnknown && lasted < briefRun-timeMargin && ended.watched && !r.model.lastRelease
+	brief := !ended.fixed && c.runs == 1 && !c.countUnknown && lasted < briefRun-timeMargin && ended.watched
 	heard := ended.confirmed && r.model.routerAnswers() && !withEngine
 	reserved := c.network.reserved[ended.container]
 	overruled := reserved != "" && reserved != ended.ip.String() || c.network.reservesForOther(ended.container, ended.ip)
