@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints a folder with the iptables programs of a Debian release, and unpacks them
+# Prints a folder with the iptables programs and the nft of a Debian release, and unpacks them
 # first where they are missing: hack/iptables.sh bullseye|bookworm|trixie|sid.
 # They run with that release's own libraries.
 #
@@ -12,8 +12,9 @@ if [[ ! $suite =~ ^(bullseye|bookworm|trixie|sid)$ ]]; then
 	exit 2
 fi
 cache=${WEFT_CACHE:-/var/cache/weft}
-tree=$cache/iptables-$suite
-packages=(iptables libxtables12 libmnl0 libnftnl11 libip4tc2 libip6tc2 libc6)
+tree=$cache/netfilter-$suite
+packages=(iptables libxtables12 libmnl0 libnftnl11 libip4tc2 libip6tc2 libc6
+	nftables libnftables1 libedit2 libtinfo6 libbsd0 libmd0 libgmp10 libjansson4)
 
 # apt_mirror prints the URL from which this machine gets Debian's own packages.
 apt_mirror() {
@@ -41,18 +42,16 @@ download() {
 
 # write_wrappers fills bin/ with scripts that start the programs through the release's dynamic loader.
 write_wrappers() {
-	local loader extensions variant name
+	local loader extensions name
 	loader=$(find root -path '*-linux-gnu*/ld-linux*' -print -quit)
 	extensions=$(find root -type d -name xtables -print -quit)
 	mkdir bin
-	for variant in nft legacy; do
-		for name in {iptables,ip6tables}-$variant{,-save,-restore}; do
-			cat >"bin/$name" <<-END
-				#!/bin/sh
-				export XTABLES_LIBDIR="$tree/$extensions"
-				exec "$tree/$loader" --library-path "$tree/${loader%/*}:$tree/${extensions%/*}" "$tree/root/usr/sbin/$name" "\$@"
-			END
-		done
+	for name in nft {iptables,ip6tables}-{nft,legacy}{,-save,-restore}; do
+		cat >"bin/$name" <<-END
+			#!/bin/sh
+			export XTABLES_LIBDIR="$tree/$extensions"
+			exec "$tree/$loader" --library-path "$tree/${loader%/*}:$tree/${extensions%/*}" "$tree/root/usr/sbin/$name" "\$@"
+		END
 	done
 	chmod +x bin/*
 }
@@ -62,7 +61,7 @@ mkdir -p "$cache"
 exec 9>"$tree.lock"
 flock 9
 if [ ! -d "$tree" ]; then
-	echo "hack/iptables.sh: unpacking the iptables of Debian $suite in $tree" >&2
+	echo "hack/iptables.sh: unpacking iptables and nft of Debian $suite in $tree" >&2
 	# Under another name first: what was interrupted must not pass for finished.
 	rm -rf "$tree.unfinished"
 	mkdir -p "$tree.unfinished/apt"

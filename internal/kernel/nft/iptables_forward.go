@@ -140,6 +140,9 @@ func (h *Hook) Installed(v6 bool) bool {
 func (h *Hook) Remove(ctx context.Context) (removed []string, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if err := h.convert(ctx); err != nil { // iptables can delete most other forms too
+		h.log.WithError(err).Debug("cannot rewrite weft's rules in FORWARD before deleting them")
+	}
 	chains, err := h.chainsLocked(ctx)
 	if err != nil {
 		return nil, err

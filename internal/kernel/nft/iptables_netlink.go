@@ -2,6 +2,7 @@ package nft
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/coreos/go-iptables/iptables"
 	"github.com/google/nftables/expr"
+	"github.com/google/nftables/userdata"
+	"github.com/google/nftables/xt"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 )
@@ -31,13 +34,29 @@ func nftForwardOf(proto iptables.Protocol) nftForward {
 
 // kernelRule is a rule as the kernel has it.
 type kernelRule struct {
-	handle uint64
-	exprs  []expr.Any // nil stands for an expression that weft's rules do not have
+	handle  uint64
+	exprs   []expr.Any // nil stands for an expression that weft's rules do not have
+	comment string
+	// commentMatch is set if the comment is a match of xt_comment, and not in the user data. exprs omits that match.
+	commentMatch bool
+}
+
+// add appends an expression.
+func (r *kernelRule) add(e expr.Any) {
+	if match, ok := e.(*expr.Match); ok {
+		if comment, ok := match.Info.(*xt.Comment); ok {
+			r.comment = string(*comment)
+			r.commentMatch = true
+			return
+		}
+	}
+	r.exprs = append(r.exprs, e)
 }
 
 // ruleChange writes one rule. Without a handle, the rule becomes the first of the chain.
 type ruleChange struct {
 	exprs    []expr.Any
+	comment  string
 	after    uint64 // the handle of the rule that it follows
 	replaces uint64 // the handle of the rule whose place it takes
 }
@@ -45,7 +64,7 @@ type ruleChange struct {
 // insert adds a rule in its xt form, at a position counted from 1.
 func (c nftForward) insert(ctx context.Context, at int, rule acceptRule) error {
 	return c.edit(ctx, func(have []kernelRule) []ruleChange {
-		change := ruleChange{exprs: rule.xtExprs()}
+		change := ruleChange{exprs: rule.xtExprs(), comment: rule.comment}
 		if above := min(at-1, len(have)); above > 0 {
 			change.after = have[above-1].handle
 		}
@@ -53,30 +72,47 @@ func (c nftForward) insert(ctx context.Context, at int, rule acceptRule) error {
 	})
 }
 
-// convert replaces the native form of the rules by the xt form, in one transaction.
+// convert rewrites the rules as weft writes them, in one transaction, if a saved firewall or an earlier release has
+// left them in another form.
 func (c nftForward) convert(ctx context.Context, rules ...acceptRule) error {
 	return c.edit(ctx, func(have []kernelRule) (changes []ruleChange) {
-		for _, rule := range rules {
-			native := rule.nativeExprs()
-			for _, found := range have {
-				if slices.EqualFunc(found.exprs, native, c.sameExpr) {
-					changes = append(changes, ruleChange{exprs: rule.xtExprs(), replaces: found.handle})
-				}
+		for _, found := range have {
+			if rule, ok := c.conversionOf(found, rules); ok {
+				changes = append(changes, ruleChange{exprs: rule.xtExprs(), comment: rule.comment, replaces: found.handle})
 			}
 		}
 		return changes
 	})
 }
 
-// has reports whether the chain has a rule with exactly these expressions.
-func (c nftForward) has(ctx context.Context, exprs []expr.Any) (bool, error) {
+// conversionOf returns the rule of which found is another form.
+func (c nftForward) conversionOf(found kernelRule, rules []acceptRule) (acceptRule, bool) {
+	hasForm := func(exprs []expr.Any) bool { return slices.EqualFunc(found.exprs, exprs, c.sameExpr) }
+	for _, rule := range rules {
+		if found.comment != rule.comment {
+			continue
+		}
+		if found.commentMatch && hasForm(rule.xtExprs()) || slices.ContainsFunc(rule.restoredExprs(), hasForm) {
+			return rule, true
+		}
+	}
+	// This rule keeps iptables from listing the chain, so it cannot wait for its own instance. nft 1.0.6 saves that of
+	// release 1.1.0 without the comment.
+	established := acceptRule{comment: cmp.Or(found.comment, rules[0].comment), established: true}
+	return established, instanceComment.MatchString(established.comment) && hasForm(established.nftExprs())
+}
+
+// has reports whether the chain has a rule with this comment and exactly these expressions.
+func (c nftForward) has(ctx context.Context, comment string, exprs []expr.Any) (bool, error) {
 	sock, err := dialNetfilter(ctx)
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = sock.Close() }()
 	have, err := c.list(sock)
-	return slices.ContainsFunc(have, func(r kernelRule) bool { return slices.EqualFunc(r.exprs, exprs, c.sameExpr) }), err
+	return slices.ContainsFunc(have, func(r kernelRule) bool {
+		return r.comment == comment && slices.EqualFunc(r.exprs, exprs, c.sameExpr)
+	}), err
 }
 
 // sameExpr compares an expression of the kernel's with one of weft's, by their encoding.
@@ -163,16 +199,27 @@ func (c nftForward) parseRule(attributes []byte) (rule kernelRule, err error) {
 		switch ad.Type() {
 		case unix.NFTA_RULE_HANDLE:
 			rule.handle = ad.Uint64()
+		case unix.NFTA_RULE_USERDATA:
+			rule.comment = cmp.Or(rule.comment, commentIn(ad.Bytes()))
 		case unix.NFTA_RULE_EXPRESSIONS:
 			ad.Nested(func(list *netlink.AttributeDecoder) error {
 				for list.Next() {
-					rule.exprs = append(rule.exprs, c.parseExpr(list.Bytes()))
+					rule.add(c.parseExpr(list.Bytes()))
 				}
 				return nil
 			})
 		}
 	}
 	return rule, ad.Err()
+}
+
+// commentIn returns the comment at the start of a rule's user data, or "". Other programs may store any bytes there, on
+// which userdata.Get would panic.
+func commentIn(data []byte) string {
+	if len(data) < 2 || userdata.Type(data[0]) != userdata.TypeComment || len(data) < 2+int(data[1]) {
+		return ""
+	}
+	return unix.ByteSliceToString(data[2 : 2+int(data[1])])
 }
 
 // parseExpr parses the kinds of expressions that weft's rules have, and returns nil for all others. Counters are zero.
@@ -197,6 +244,8 @@ func (c nftForward) parseExpr(attributes []byte) expr.Any {
 		return &expr.Counter{}
 	case "meta":
 		e = &expr.Meta{}
+	case "ct":
+		e = &expr.Ct{}
 	case "bitwise":
 		e = &expr.Bitwise{}
 	case "cmp":
@@ -265,6 +314,7 @@ func (c nftForward) changeMessage(change ruleChange) (netlink.Message, error) {
 		}
 		return nil
 	})
+	ae.Bytes(unix.NFTA_RULE_USERDATA, userdata.AppendString(nil, userdata.TypeComment, change.comment))
 	return c.message(unix.NFT_MSG_NEWRULE, flags|netlink.Acknowledge, ae)
 }
 

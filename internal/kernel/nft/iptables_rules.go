@@ -3,6 +3,7 @@ package nft
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
@@ -35,37 +36,63 @@ func (r acceptRule) argsWithoutMark() []string {
 	return append(args, "-m", "comment", "--comment", r.comment, "-j", "ACCEPT")
 }
 
-// xtExprs returns the rule with the match of xt_mark, which every version of iptables-nft reads.
-func (r acceptRule) xtExprs() []expr.Any {
+// xtExprs returns the rule as weft writes it, with the xt matches that every version of iptables-nft reads. The comment
+// goes into the rule's user data: nft 1.1 cannot load what it prints for the match of xt_comment.
+func (r acceptRule) xtExprs() []expr.Any { return r.exprs(xtMark(), xtEstablished()) }
+
+// restoredExprs returns the forms that the rule has after a saved firewall was loaded.
+func (r acceptRule) restoredExprs() [][]expr.Any {
+	return [][]expr.Any{
+		r.exprs(nativeMark(), xtEstablished()), // by iptables-restore 1.8.9 and later
+		r.nftExprs(),
+	}
+}
+
+// nftExprs returns the rule as nft loads it.
+func (r acceptRule) nftExprs() []expr.Any { return r.exprs(nativeMark(), nativeEstablished()) }
+
+// exprsWithoutMark returns the expressions that follow the mark match.
+func (r acceptRule) exprsWithoutMark() []expr.Any { return r.exprs(nil, xtEstablished()) }
+
+// exprs returns the rule with these encodings of its matches.
+func (r acceptRule) exprs(mark, established []expr.Any) []expr.Any {
+	if !r.established {
+		established = nil
+	}
+	return slices.Concat(mark, established, []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept}})
+}
+
+func xtMark() []expr.Any {
 	var info xt.Unknown                                                // struct xt_mark_mtinfo1
 	info = binary.NativeEndian.AppendUint32(info, datapath.AcceptMark) // the value
 	info = binary.NativeEndian.AppendUint32(info, datapath.AcceptMark) // the mask
 	info = append(info, make([]byte, 8)...)                            // no inversion, and padding
-	mark := []expr.Any{&expr.Match{Name: "mark", Rev: 1, Info: &info}}
-	return append(mark, r.exprsWithoutMark()...)
+	return []expr.Any{&expr.Match{Name: "mark", Rev: 1, Info: &info}}
 }
 
-// nativeExprs returns the rule as iptables-nft 1.8.9 and later write it. Version 1.8.7 silently omits this mark match
-// when it lists or saves the rule.
-func (r acceptRule) nativeExprs() []expr.Any {
+// nativeMark returns the mark match that iptables 1.8.7 silently omits when it lists or saves a rule.
+func nativeMark() []expr.Any {
 	bit := binary.NativeEndian.AppendUint32(nil, datapath.AcceptMark)
-	mark := []expr.Any{
+	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
 		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: bit, Xor: make([]byte, 4)},
 		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: bit},
 	}
-	return append(mark, r.exprsWithoutMark()...)
 }
 
-// exprsWithoutMark returns the expressions that follow the mark match.
-func (r acceptRule) exprsWithoutMark() []expr.Any {
-	var exprs []expr.Any
-	if r.established {
-		var info xt.ConntrackMtinfo3
-		info.MatchFlags = uint16(xt.ConntrackState)
-		info.StateMask = uint16(expr.CtStateBitESTABLISHED)
-		exprs = append(exprs, &expr.Match{Name: "conntrack", Rev: 3, Info: &info})
+func xtEstablished() []expr.Any {
+	var info xt.ConntrackMtinfo3
+	info.MatchFlags = uint16(xt.ConntrackState)
+	info.StateMask = uint16(expr.CtStateBitESTABLISHED)
+	return []expr.Any{&expr.Match{Name: "conntrack", Rev: 3, Info: &info}}
+}
+
+// nativeEstablished returns nft's "ct state established". iptables can change a chain that has it, but not list it.
+func nativeEstablished() []expr.Any {
+	bit := binary.NativeEndian.AppendUint32(nil, expr.CtStateBitESTABLISHED)
+	return []expr.Any{
+		&expr.Ct{Key: expr.CtKeySTATE, Register: 1},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: bit, Xor: make([]byte, 4)},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: make([]byte, 4)},
 	}
-	comment := xt.Comment(r.comment)
-	return append(exprs, &expr.Match{Name: "comment", Info: &comment}, &expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept})
 }

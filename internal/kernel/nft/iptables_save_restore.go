@@ -16,6 +16,9 @@ import (
 // iptables-save 1.8.7 omits a mark match in the native form of nftables. Restored, such a rule is damaged: it accepts
 // everybody's packets. So weft keeps its rules in the xt form, and replaces damaged ones.
 
+// instanceComment matches the comment of any instance's rules.
+var instanceComment = regexp.MustCompile(`^` + datapath.TableName + `(_[a-z0-9_]+)?$`)
+
 // damagedRule matches a damaged rule of any instance, with the counters of iptables-save -c or without.
 var damagedRule = regexp.MustCompile(`^(?:\[\d+:\d+\] )?-A FORWARD (-m conntrack --ctstate ESTABLISHED )?-m comment --comment "?(` +
 	datapath.TableName + `(?:_[a-z0-9_]+)?)"? -j ACCEPT$`)
@@ -61,10 +64,7 @@ func (h *Hook) Replaced() []string {
 // are then. A failure of either must not stop containers, so it is only logged, once, and tried again at the next call.
 func (h *Hook) correctedChainsLocked(ctx context.Context) ([]forwardChain, error) {
 	// The conversion comes first: weft itself may run iptables 1.8.7, which lists a native rule like a damaged one.
-	var failure error
-	for _, proto := range []iptables.Protocol{iptables.ProtocolIPv4, iptables.ProtocolIPv6} {
-		failure = errors.Join(failure, nftForwardOf(proto).convert(ctx, h.rule, h.established))
-	}
+	failure := h.convert(ctx)
 	chains, err := h.chainsLocked(ctx)
 	if err != nil {
 		return nil, err
@@ -85,6 +85,14 @@ func (h *Hook) correctedChainsLocked(ctx context.Context) ([]forwardChain, error
 		return h.chainsLocked(ctx)
 	}
 	return chains, nil
+}
+
+// convert gives the instance's rules of both families the form in which weft writes them.
+func (h *Hook) convert(ctx context.Context) (err error) {
+	for _, proto := range []iptables.Protocol{iptables.ProtocolIPv4, iptables.ProtocolIPv6} {
+		err = errors.Join(err, nftForwardOf(proto).convert(ctx, h.rule, h.established))
+	}
+	return err
 }
 
 // replaceDamaged deletes the instance's damaged rules from a chain. An intact hook takes the place of a damaged one
@@ -129,7 +137,7 @@ func (c *forwardChain) inspectDamaged(ctx context.Context) (rules []string, err 
 			continue
 		}
 		if c.nft {
-			damaged, err = nftForwardOf(c.ipt.Proto()).has(ctx, rule.exprsWithoutMark())
+			damaged, err = nftForwardOf(c.ipt.Proto()).has(ctx, rule.comment, rule.exprsWithoutMark())
 			if err != nil {
 				return nil, err
 			}

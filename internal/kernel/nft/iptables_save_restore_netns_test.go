@@ -72,7 +72,7 @@ func TestForwardRulesSurviveIptablesSaveAndRestore(t *testing.T) {
 
 					wantHook(t, h, 0, true)
 					for _, rule := range []acceptRule{h.rule, h.established} {
-						if has, err := nftForwardOf(iptables.ProtocolIPv6).has(t.Context(), rule.xtExprs()); err != nil || !has {
+						if has, err := nftForwardOf(iptables.ProtocolIPv6).has(t.Context(), rule.comment, rule.xtExprs()); err != nil || !has {
 							t.Errorf("%+v is in the xt form again: %t, %v", rule, has, err)
 						}
 					}
@@ -183,12 +183,58 @@ func TestNativeRulesListedByOldIptablesAreNotTakenForDamaged(t *testing.T) {
 	}
 }
 
-func TestForwardRulesKeepMarkMatchThroughNftSaveAndRestore(t *testing.T) {
+// reloadByNft saves the ruleset with the nft in a directory, and loads it again.
+func reloadByNft(ns *netnstest.NS, dir string) {
+	ns.Exec("sh", "-ec", `saved=$("$0" list ruleset); "$0" flush ruleset; echo "$saved" | "$0" -f -`, filepath.Join(dir, "nft"))
+}
+
+func TestForwardRulesSurviveNftSaveAndRestore(t *testing.T) {
+	for _, release := range iptablestest.Releases {
+		t.Run(release, func(t *testing.T) {
+			dir := iptablestest.Programs(t, release)
+			ns := netnstest.Enter(t)
+			programs := []string{"iptables-nft", "ip6tables-nft"}
+			for _, program := range programs {
+				// iptables 1.8.7 writes the rules as release 1.1.0 did.
+				loadForward(ns, filepath.Join(dir, program), intactChain)
+			}
+			h := NewHook(quiet(), "weft")
+			wantHook(t, h, 0, true)
+
+			reloadByNft(ns, dir)
+			if loaded := ns.Exec("nft", "list", "ruleset"); strings.Count(loaded, "meta mark & 0x10000000 == 0x10000000") != 4 {
+				t.Errorf("loaded:\n%s", loaded)
+			}
+			wantHook(t, h, 0, true)
+			for _, program := range programs {
+				wantForward(t, ns, filepath.Join(dir, program), intactChain)
+			}
+
+			reloadByNft(ns, dir)
+			if _, err := h.Remove(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			for _, program := range programs {
+				wantForward(t, ns, program, engineChain)
+			}
+		})
+	}
+}
+
+func TestEstablishedRulesLoadedByNftDoNotHideForwardChain(t *testing.T) {
 	ns := netnstest.Enter(t)
 	loadForward(ns, "iptables-nft", engineChain)
+	const add = "add rule ip filter FORWARD meta mark & 0x10000000 == 0x10000000 ct state established counter accept"
+	ns.Exec("nft", add) // as nft 1.0.6 saves the rule of release 1.1.0
+	ns.Exec("nft", add+` comment "weft_lab"`)
 	wantHook(t, NewHook(quiet(), "weft"), 1, true)
-	restored := ns.Exec("sh", "-ec", `saved=$(nft list ruleset); nft flush ruleset; echo "$saved" | nft -f -; nft list ruleset`)
-	if strings.Count(restored, "meta mark & 0x10000000 == 0x10000000") != 2 {
-		t.Errorf("restored:\n%s", restored)
+	wantForward(t, ns, "iptables-nft", append(slices.Clone(intactChain), strings.Replace(establishedLine, "weft", "weft_lab", 1)))
+}
+
+func TestForeignUserDataIsNoComment(t *testing.T) {
+	for _, data := range []string{"", "\x00", "\x00\xffweft", "svc:web"} {
+		if got := commentIn([]byte(data)); got != "" {
+			t.Errorf("%q has the comment %q", data, got)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-// Package iptablestest provides the iptables programs of Debian's releases. It is never imported outside tests.
+// Package iptablestest provides the iptables programs and the nft of Debian's releases. It is never imported outside tests.
 package iptablestest
 
 import (
@@ -21,7 +21,7 @@ const (
 // Releases lists the arguments of [Programs].
 var Releases = []string{Installed, Oldest, "bookworm", "trixie", "sid"}
 
-// Programs returns the directory with a release's iptables-nft, ip6tables-legacy-save and so on. It leaves Oldest to
+// Programs returns the directory with a release's nft, iptables-nft, ip6tables-legacy-save and so on. It leaves Oldest to
 // make test-all, and the later releases to make nightly. It may download them, so call it before entering a network
 // namespace.
 func Programs(tb testing.TB, release string) (dir string) {
