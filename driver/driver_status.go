@@ -55,6 +55,7 @@ func (d *Driver) statusFromMemory() status.Status {
 	}
 	portNetworks := d.portNetworksLocked()
 	s.Drift, s.KeptPorts = d.drift, d.savedPorts.Status(portNetworks)
+	s.RemovedPolicies = d.savedPorts.RemovedPolicies(portNetworks)
 	s.Drift.Repeating = d.repairs.endless(d.now())
 	if s.Drift.Repaired == nil {
 		s.Drift.Repaired = []string{}
@@ -78,7 +79,7 @@ func (d *Driver) statusFromMemory() status.Status {
 				ns.Services = append(ns.Services, e.Addr)
 			}
 		}
-		ns.LostPolicy = d.savedPorts.LostPolicy(portNetworks[n.id])
+		ns.LostPolicy, ns.LostPolicyOf = d.savedPorts.LostPolicy(portNetworks[n.id])
 		ns.Ports = status.Elsewhere(n.remote.Elements)
 		ns.EmptyGroups = n.table.Load().Empty(n.containersLocked())
 		ns.SharedGroups = d.sharesGroups(n.rec)

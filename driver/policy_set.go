@@ -30,6 +30,18 @@ func (d *Driver) SetPolicy(ctx context.Context, id string, p policy.Policy) erro
 	return d.setPolicyLocked(ctx, n, p, d.cluster.Timestamp())
 }
 
+// NoteNetworkName records a network's name in Docker. If the network is removed with a policy of [Driver.SetPolicy], the
+// status has that policy under the name.
+func (d *Driver) NoteNetworkName(ctx context.Context, id, name string) error {
+	d.change.Lock()
+	defer d.change.Unlock()
+	n := d.networks[id] // Holding d.change keeps d.networks from changing.
+	if n == nil || n.deleting || name == "" {
+		return nil
+	}
+	return d.savedPorts.SetNetworkName(ctx, id, name)
+}
+
 // FollowPolicy is SetPolicy for a change that another host made; the argument set is the change's timestamp. It reports
 // whether it accepted the change: a later change on this host wins.
 func (d *Driver) FollowPolicy(ctx context.Context, vni uint32, p policy.Policy, set uint64) (accepted bool, err error) {

@@ -101,8 +101,10 @@ func (d *Driver) savePortsOfRemovedNetworkLocked(ctx context.Context, n *network
 	}
 	d.mu.Lock()
 	removed, keepTime := n.forPortsLocked(), n.keepTime
+	others := d.portNetworksLocked()
 	d.mu.Unlock()
-	return d.savedPorts.RemoveNetwork(ctx, removed, keepTime)
+	delete(others, n.id)
+	return d.savedPorts.RemoveNetwork(ctx, removed, others, keepTime)
 }
 
 // recoverSavedPorts brings the saved ports in line with the loaded networks and endpoints.

@@ -290,6 +290,9 @@ func (a reinstallHost) flushed(t *testing.T) {
 	if err != nil || strings.Count(out, "has another host port") != 1 || !strings.Contains(out, "container web: port 81/tcp has another host port") {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	if strings.Count(out, "if you used weft policy set") != 1 {
+		t.Errorf("want one line about the changes that are not restored:\n%s", out)
+	}
 	a.Sees(t, a.LAN.Client, harness.Host4+":8080", harness.Client4)
 	if diff := cmp.Diff(had, a.places(t)); diff != "" {
 		t.Errorf("places before (-) and after (+):\n%s", diff)

@@ -47,6 +47,7 @@ func TestReleased(t *testing.T) {
 		{"LAN changes", released.WriteLANChanges},
 		{"last groups", released.WriteLastGroups},
 		{"names", released.WriteNames},
+		{"network names", released.WriteNetworkNames},
 		{"pins", released.WritePins},
 		{"reinstalled", released.WriteReinstalled},
 		{"peers", released.WritePeers},

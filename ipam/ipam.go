@@ -97,6 +97,8 @@ type Config struct {
 	Label stock.Labeler
 	// Pools has the ranges for automatic pools. An IP family without a range uses the defaults.
 	Pools []options.Range
+	// PreferRareSubnets reports whether the default IPv4 ranges begin with those of [options.ChooseRare]. It may be nil.
+	PreferRareSubnets func() bool
 	// Shared is the cluster's store, for address spaces that its hosts share. It is nil if there is no cluster.
 	Shared interface {
 		claims.Store
@@ -164,6 +166,8 @@ type IPAM struct {
 	given []options.Range // the configured ranges for automatic pools; an IP family may have none
 	ula   netip.Prefix    // a random ULA prefix, used if none is stored on disk
 
+	preferRareSubnets func() bool // see Config; may be nil
+
 	lanInterface func(context.Context, ...netip.Prefix) (string, error)
 
 	networks Networks // the callbacks for networks without a tenant; see networksOf
@@ -200,7 +204,7 @@ func New(c Config) (*IPAM, error) {
 	}
 	i := &IPAM{
 		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, led: c.Led,
-		probe: c.Probe, log: c.Log, now: clock.Now,
+		probe: c.Probe, log: c.Log, now: clock.Now, preferRareSubnets: c.PreferRareSubnets,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, savedBindings: savedbindings.New(c.Store),
 		networks: c.networks(), tenants: c.Tenants, poolUsers: c.PoolUsers, acceptsPlaceholder: c.AcceptsPlaceholder,

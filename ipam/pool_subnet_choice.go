@@ -36,17 +36,29 @@ func (i *IPAM) choosePoolLocked(ctx context.Context, r options.Request) (subnet 
 	for _, p := range i.poolsWhere(every) {
 		avoid = append(avoid, p.Prefix)
 	}
-	subnet, err = options.Choose(ranges, r.Bits, slices.Concat(avoid, routes))
+	subnet, err = i.firstFreeSubnet(ranges, r.Bits, slices.Concat(avoid, routes))
 	if err == nil || len(routes) == 0 {
 		return subnet, false, err
 	}
-	if subnet, err = options.Choose(ranges, r.Bits, avoid); err == nil {
-		// A route must overlap the subnet, or the first Choose would have returned it.
+	if subnet, err = i.firstFreeSubnet(ranges, r.Bits, avoid); err == nil {
+		// A route must overlap the subnet, or the first search would have returned it.
 		route := routes[slices.IndexFunc(routes, subnet.Overlaps)]
 		i.log.Warnf("subnet %s: chosen although the host has a route to %s, because no other is free; "+
 			"if devices there use these addresses, set --subnet", subnet, route)
 	}
 	return subnet, true, err
+}
+
+// firstFreeSubnet searches the ranges of one IP family in this installation's order.
+func (i *IPAM) firstFreeSubnet(ranges []options.Range, bits int, avoid []netip.Prefix) (netip.Prefix, error) {
+	isIPv4 := func(r options.Range) bool { return r.Prefix.Addr().Is4() }
+	defaults := isIPv4(ranges[0]) && !slices.ContainsFunc(i.given, isIPv4)
+	if defaults && i.preferRareSubnets != nil && i.preferRareSubnets() {
+		if subnet, ok := options.ChooseRare(bits, avoid); ok {
+			return subnet, nil
+		}
+	}
+	return options.Choose(ranges, bits, avoid)
 }
 
 // ranges returns the ranges for automatic pools of one IP family. The default for IPv6 is this

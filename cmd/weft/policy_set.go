@@ -32,7 +32,11 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 		return err
 	}
 	was := n.Policy
-	if list, err = p.policies(ctx, find, daemon.PolicyRequest{Network: n.ID, Policy: text}); err != nil {
+	req := daemon.PolicyRequest{Network: n.ID, Policy: text}
+	if n.Name != terminal.Short(n.ID) { // The ID stands in for a name that is unsafe in a shell.
+		req.Name = n.Name
+	}
+	if list, err = p.policies(ctx, find, req); err != nil {
 		return err
 	}
 	if n, err = onlyNetwork(list, n.ID, matrix.Network.Is); err != nil {

@@ -44,9 +44,9 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 	// The backup omits the records with the first four key prefixes of this list, and includes the others.
 	known := []string{
 		"host/wireguard", "host/ipsec", bootKey, "history/",
-		instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self",
+		instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self", rareSubnetsKey,
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
-		"pooluser/", "router/", "last-groups/",
+		"pooluser/", "router/", "last-groups/", "network-name/",
 		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
 	}

@@ -20,6 +20,8 @@ func (p program) restore(find func() (string, error)) *cobra.Command {
 		Long: `Restore the networks that Docker has and the plugin has lost, because it was removed and installed again, or its
 state was deleted. Running containers keep their traffic and their addresses. It leaves the other networks alone.
 
+A network returns with the options that it was created with. Repeat later changes, such as weft policy set.
+
 The exit code is 1 if something could not be restored.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			socket, err := find()
@@ -52,7 +54,7 @@ func (p program) restoreAll(ctx context.Context, socket string) error {
 	if err != nil {
 		return err
 	}
-	quiet, failed := true, false
+	quiet, failed, created := true, false, false
 	for _, n := range list {
 		var res restore.Result
 		err := p.restoreOne(ctx, socket, n, &res)
@@ -61,6 +63,10 @@ func (p program) restoreAll(ctx context.Context, socket string) error {
 			_, _ = fmt.Fprintln(p.out, terminal.Printable(line))
 		}
 		failed = failed || err != nil || len(res.Failed) > 0
+		created = created || res.Created
+	}
+	if created {
+		_, _ = fmt.Fprintln(p.out, daemon.NotRestored)
 	}
 	if quiet {
 		_, err = fmt.Fprintf(p.out, "the plugin knows all networks that Docker has with driver %s\n", name)

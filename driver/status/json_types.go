@@ -23,6 +23,16 @@ type Status struct {
 	Unclaimed []string `json:"unclaimed"`
 	// KeptPorts has the ports of `weft publish` that removed networks had saved.
 	KeptPorts []KeptPorts `json:"keptPorts,omitempty"`
+	// RemovedPolicies has the policies of `weft policy set` that ended with their networks, if their names are known.
+	RemovedPolicies []RemovedPolicy `json:"removedPolicies,omitempty"`
+}
+
+// RemovedPolicy is the policy that `weft policy set` had given the last removed network with a name.
+type RemovedPolicy struct {
+	Name   string `json:"name"`
+	Policy string `json:"policy"`
+	// InEffectOn has the IDs of the networks that have the same policy now.
+	InEffectOn []string `json:"inEffectOn,omitempty"`
 }
 
 // KeptPorts are the ports that a removed network had saved for a container's name. They return when a container with
@@ -38,6 +48,8 @@ type KeptPorts struct {
 	// LostPolicy is the policy that `weft policy set` had given the removed network. It is set while the ports stay
 	// closed because the new network lacks that policy.
 	LostPolicy string `json:"lostPolicy,omitempty"`
+	// LostPolicyOf is the name of the network that had LostPolicy, if it is known.
+	LostPolicyOf string `json:"lostPolicyOf,omitempty"`
 }
 
 // WithheldPort is a blocked port: a port of `weft publish` that stays closed, because it might admit further clients.
@@ -75,8 +87,11 @@ type Network struct {
 	// PolicyByCommand is set if the policy comes from `weft policy set`, and not from the network's options.
 	PolicyByCommand bool `json:"policyByCommand,omitempty"`
 	// LostPolicy is the policy that `weft policy set` had given a removed network with the same subnet and parent. It
-	// is set until this network has the same policy in its options, or any policy from `weft policy set`.
+	// is set until this network has the same policy in its options, or any policy from `weft policy set`. Commands
+	// match by name instead, where they know both names.
 	LostPolicy string `json:"lostPolicy,omitempty"`
+	// LostPolicyOf is the name of the network that had LostPolicy, if it is known.
+	LostPolicyOf string `json:"lostPolicyOf,omitempty"`
 	// Unchecked is set if containers may send from any address because the network is older than anti-spoofing.
 	Unchecked bool `json:"unchecked,omitempty"`
 	// WayOutMissing is set if containers run on the network, but its egress gateway container does not.

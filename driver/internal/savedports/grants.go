@@ -147,12 +147,13 @@ func (t *Table) Check(networks Networks, e record.Endpoint, m record.Mapping) er
 	n := networks[e.Network]
 	own := g.originOn(e.Network)
 	_, err := s.findOrigin(networks, g, e)
+	lostPolicy, _ := t.LostPolicy(n)
 	switch {
 	case !g.Endpoints[e.ID]:
 		return cmp.Or(err, errNotAtStart)
 	case own >= 0 && (err != nil || g.Origins[own].Published):
 		return err
-	case own < 0 && t.LostPolicy(n) != "":
+	case own < 0 && lostPolicy != "":
 		return errPolicyLost
 	}
 	now := portmove.LimitsOf(n.Network, e.Groups, m)

@@ -9,7 +9,7 @@ import (
 )
 
 // A policy of `weft policy set` is deleted with its network. A [record.KeptPorts] without a container name and ports
-// saves the policy's text, so that the status can warn if the next network with the same subnet and parent lacks it.
+// saves the policy's text, so that the status can warn if the network's successor lacks it.
 
 // LostPolicyTime is how long the status warns of a lost policy.
 const LostPolicyTime = 30 * 24 * time.Hour
@@ -42,23 +42,40 @@ func precedes(k record.KeptPorts, n Network) bool {
 // savePolicy saves the policy in own, the record of a network that is being removed. It deletes the earlier policies
 // that the network had got back or replaced.
 func (s *state) savePolicy(n Network, own record.KeptPorts) {
-	maps.DeleteFunc(s.removed, func(_ string, k record.KeptPorts) bool { return precedes(k, n) && !policyMissing(k, n) })
-	if own.Policy != "" {
-		own.Expires = own.Removed.Add(LostPolicyTime)
-		s.removed[removedKey(n, "")] = own
+	name := s.networkNames[n.ID]
+	settled := map[string]bool{name: n.PolicySet != 0} // by network name
+	for key, k := range s.removed {
+		owner := s.removedName(key)
+		otherProject := name != "" && owner != "" && owner != name
+		if precedes(k, n) && !policyMissing(k, n) && !otherProject {
+			settled[owner] = true
+			delete(s.removed, key)
+		}
 	}
+	if own.Policy == "" { // No newer record hides the policies that these names had on other subnets.
+		maps.DeleteFunc(s.removed, func(key string, k record.KeptPorts) bool {
+			owner := s.removedName(key)
+			return len(k.Ports) == 0 && owner != "" && settled[owner]
+		})
+		return
+	}
+	own.Expires = own.Removed.Add(LostPolicyTime)
+	s.removed[removedKey(n, "")] = own
 }
 
 // LostPolicy returns the policy of the last removed network with the parent and subnet of n, if n lacks that policy.
-func (t *Table) LostPolicy(n Network) string {
+// name is that network's name, if it is known.
+func (t *Table) LostPolicy(n Network) (text, name string) {
+	s := t.state.Load()
 	var last record.KeptPorts
-	for _, k := range t.state.Load().removed {
+	for key, k := range s.removed {
 		if precedes(k, n) && t.now().Before(k.Expires) && k.Removed.After(last.Removed) {
 			last = k
+			name = s.removedName(key)
 		}
 	}
 	if !policyMissing(last, n) {
-		return ""
+		return "", ""
 	}
-	return last.Policy
+	return last.Policy, name
 }

@@ -17,10 +17,11 @@ import (
 const (
 	GrantsPrefix = "port-grants/"   // The container's name follows.
 	fixedPrefix  = "fixed-subnets/" // The network's ID follows.
+	namePrefix   = "network-name/"  // The network's ID follows.
 )
 
 // prefixes has the kinds of records in the order in which they are written.
-var prefixes = []string{fixedPrefix, GrantsPrefix, record.RememberedPrefix, record.KeptPortsPrefix}
+var prefixes = []string{namePrefix, fixedPrefix, GrantsPrefix, record.RememberedPrefix, record.KeptPortsPrefix}
 
 // grantsRecord has the grants of one container name.
 type grantsRecord struct {
@@ -32,6 +33,12 @@ type grantsRecord struct {
 type fixedRecord struct {
 	Version int
 	Subnets []netip.Prefix
+}
+
+// nameRecord has a network's name in Docker.
+type nameRecord struct {
+	Version int
+	Name    string
 }
 
 // Load reads the records. It may be repeated.
@@ -75,6 +82,10 @@ func read(ctx context.Context, from Store) (*state, error) {
 func (s *state) decode(prefix string, r store.Record) (err error) {
 	id := strings.TrimPrefix(r.Key, prefix)
 	switch prefix {
+	case namePrefix:
+		var rec nameRecord
+		err = store.Decode(r.Key, r.Value, &rec)
+		s.networkNames[id] = rec.Name
 	case fixedPrefix:
 		var rec fixedRecord
 		err = store.Decode(r.Key, r.Value, &rec)
@@ -97,6 +108,9 @@ func (s *state) decode(prefix string, r store.Record) (err error) {
 
 func (s *state) encode() (map[string]string, error) {
 	records := map[string]any{}
+	for id, name := range s.networkNames {
+		records[namePrefix+id] = nameRecord{Version: store.RecordVersion, Name: name}
+	}
 	for id, subnets := range s.fixed {
 		records[fixedPrefix+id] = fixedRecord{Version: store.RecordVersion, Subnets: subnets}
 	}

@@ -22,8 +22,8 @@ const (
 )
 
 // RemoveNetwork lets a network's saved ports outlive it for a time, because `docker compose down` removes networks. It
-// may be repeated.
-func (t *Table) RemoveNetwork(ctx context.Context, n Network, keep time.Duration) error {
+// may be repeated. others has the networks that stay.
+func (t *Table) RemoveNetwork(ctx context.Context, n Network, others Networks, keep time.Duration) error {
 	now := t.now().UTC()
 	k := record.KeptPorts{
 		Version: store.RecordVersion, Subnets: n.pools(), Parent: n.Scope, Exposure: n.Options.Exposure(),
@@ -43,6 +43,7 @@ func (t *Table) RemoveNetwork(ctx context.Context, n Network, keep time.Duration
 		delete(s.saved, n.ID)
 		delete(s.fixed, n.ID)
 		s.pruneRemoved(now)
+		s.pruneNetworkNames(others)
 	})
 }
 
@@ -103,7 +104,7 @@ func (s *state) deleteFromRemoved(key, name string, m record.Mapping) {
 func (t *Table) Status(networks Networks) (list []status.KeptPorts) {
 	s := t.state.Load()
 	ids := slices.Sorted(maps.Keys(networks))
-	for _, k := range s.removed {
+	for key, k := range s.removed {
 		if len(k.Ports) == 0 || !t.now().Before(k.Expires) {
 			continue
 		}
@@ -121,6 +122,9 @@ func (t *Table) Status(networks Networks) (list []status.KeptPorts) {
 			if policyMissing(k, networks[id]) {
 				shown.Network = cmp.Or(shown.Network, id)
 			}
+		}
+		if shown.LostPolicy != "" {
+			shown.LostPolicyOf = s.removedName(key)
 		}
 		list = append(list, shown)
 	}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"sync"
 	"testing"
 
 	"github.com/weftnet/weft/internal/engine"
@@ -23,6 +24,7 @@ type World struct {
 	PIDs         map[string]int               // PIDs is keyed by container ID.
 	Containers   map[string]*engine.Container // Containers is keyed by name.
 	EngineSocket string
+	NetworkNames sync.Map // NetworkNames has the networks that the fake engine lists, by ID.
 
 	t *testing.T
 }
@@ -65,7 +67,13 @@ func (w *World) fakeEngine() {
 		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(f(r)) })
 	}
 	answer("/version", func(*http.Request) any { return map[string]string{"Version": "28.5.2"} })
-	answer("/networks", func(*http.Request) any { return []any{} })
+	answer("/networks", func(*http.Request) any {
+		list := []any{}
+		for id, name := range w.NetworkNames.Range {
+			list = append(list, map[string]any{"Id": id, "Name": name})
+		}
+		return list
+	})
 	answer("/containers/{id}/json", func(r *http.Request) any {
 		return map[string]any{"State": map[string]int{"Pid": w.PIDs[r.PathValue("id")]}}
 	})

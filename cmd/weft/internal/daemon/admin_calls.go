@@ -153,6 +153,9 @@ func (p *components) policies(ctx context.Context, req PolicyRequest) (any, erro
 		if err != nil {
 			return nil, err
 		}
+		if err := p.driver.NoteNetworkName(ctx, req.Network, req.Name); err != nil {
+			return nil, err
+		}
 		if err := p.driver.SetPolicy(ctx, req.Network, rules); err != nil {
 			return nil, err
 		}

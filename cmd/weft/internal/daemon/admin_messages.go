@@ -44,6 +44,7 @@ type ExposeRequest struct {
 type PolicyRequest struct {
 	Network string `json:",omitempty"`
 	Policy  string `json:",omitempty"`
+	Name    string `json:",omitempty"` // the network's name in Docker, if the command knows it
 }
 
 // SecretRequest is the request of `weft secret`.

@@ -49,6 +49,8 @@ type components struct {
 	dns       *dns.Server
 	shared    *store.Etcd // shared is nil unless STORE is set.
 	copied    atomic.Bool // copied is true while the records are an unused copy from a backup: see copiesKey.
+
+	rareSubnets atomic.Bool // rareSubnets is true if the state has rareSubnetsKey.
 }
 
 // recoverComponents opens the stores and restores the state from them and the kernel. For yieldLock, see lockInstance.
@@ -97,6 +99,9 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		}
 	}
 	if err := checkStateOwner(ctx, p.weft, s, log); err != nil {
+		return p, err
+	}
+	if err := p.loadSubnetOrder(ctx); err != nil {
 		return p, err
 	}
 	rebooted := hasRebooted(ctx, p.weft, boot)
@@ -236,7 +241,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree,
 		Used: p.driver.Used, Holds: p.driver.Holds, Lost: p.driver.Lost, Elsewhere: p.driver.Elsewhere,
 		DHCP:      &dhcp.Client{Locate: p.driver.LinkToLAN, MayUseClientMAC: p.driver.MaySendAsContainer},
-		LinkToLAN: p.driver.LinkToLAN, Pools: pools, Log: log, History: history,
+		LinkToLAN: p.driver.LinkToLAN, Pools: pools, PreferRareSubnets: p.rareSubnets.Load, Log: log, History: history,
 		Auxiliary: p.driver.Auxiliary, Gateways: p.driver.Gateways, Rebooted: rebooted, Tenants: p.networksOf, PoolUsers: p.driver.PoolUsers,
 		AcceptsPlaceholder: p.driver.AcceptsPlaceholder,
 		Addressed: func(ctx context.Context, link string) ([]netip.Prefix, error) {

@@ -35,9 +35,9 @@ import (
 // records include other hosts' advertisements: without them, those hosts would be unreachable until they advertise
 // again.
 var (
-	backupPrefixes = []string{instanceKey, machineKey, hostIDKey, duidKey, formerDUIDsKey, "ipam/replaced-duids", "ipam/ula", "swarm/self",
+	backupPrefixes = []string{instanceKey, machineKey, hostIDKey, duidKey, formerDUIDsKey, "ipam/replaced-duids", "ipam/ula", "swarm/self", rareSubnetsKey,
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
-		"pooluser/", "router/", "last-groups/",
+		"pooluser/", "router/", "last-groups/", "network-name/",
 		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/dhcp-static/", "ipam/dhcp-mac/", "ipam/dhcp-displaced/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
@@ -47,7 +47,7 @@ var (
 const (
 	hostIDKey        = "host/id"
 	poolPrefix       = "ipam/pool/"
-	identityPrefixes = 8 // This many leading entries of backupPrefixes are the host's identity.
+	identityPrefixes = 9 // This many leading entries of backupPrefixes are the host's identity.
 	// maxBackupRecords limits the backup. If a host has more records, only its identity is saved.
 	maxBackupRecords = 20_000
 	// backupTimeout limits how long the backup delays the shutdown.

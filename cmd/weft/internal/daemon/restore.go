@@ -11,6 +11,10 @@ import (
 	"github.com/weftnet/weft/ipam"
 )
 
+// NotRestored follows the results if a network was restored. The lost records alone knew which of these commands were used.
+const NotRestored = "Docker knows only the options with which a network was created, so later changes are not restored; " +
+	"if you used weft policy set, network antispoof, drain, expose, publish, or address reserve, pin or static, repeat those commands"
+
 // DescribeRestore describes the result for a network, with a remedy for each failure.
 func DescribeRestore(n restore.Network, res restore.Result, err error) (lines []string) {
 	if err != nil {
@@ -33,7 +37,7 @@ func DescribeRestore(n restore.Network, res restore.Result, err error) (lines []
 // newRestorer returns the Restorer, which recreates networks that the plugin has lost.
 func (d *daemon) newRestorer() *restore.Restorer {
 	name, _ := os.Hostname() // Recovery fails if the host name cannot be read, so the error is reported there.
-	return &restore.Restorer{Call: d.mux.Call, HostName: name, Driver: func(tenant string) (restore.Driver, error) {
+	return &restore.Restorer{Call: d.mux.Call, HostName: name, NotePool: d.restoreSubnetOrder, Driver: func(tenant string) (restore.Driver, error) {
 		p, err := d.recoveredComponents()
 		if err != nil {
 			return nil, err

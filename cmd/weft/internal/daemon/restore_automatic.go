@@ -39,11 +39,16 @@ func (d *daemon) autoRestore(ctx context.Context) {
 		if err != nil {
 			return err
 		}
+		created := false
 		for _, n := range list {
 			res, err := d.restorer.Network(ctx, n)
 			for _, line := range DescribeRestore(n, res, err) {
 				d.log.Warn(line)
 			}
+			created = created || err == nil && res.Created
+		}
+		if created {
+			d.log.Warn(NotRestored)
 		}
 		<-ctx.Done() // The supervisor would restart this function if it returned.
 		return nil

@@ -18,7 +18,7 @@ const instanceKey = "instance"
 
 // checkStateOwner records this instance as the owner of the state. It returns an error if the state belongs to
 // another instance that still has links in the kernel, because nothing would manage them any more. The links of a state
-// without records are another plugin's.
+// without records are another plugin's. A new state gets rareSubnetsKey in the same transaction.
 func checkStateOwner(ctx context.Context, db *store.Bolt, s Settings, log *logrus.Logger) error {
 	r, err := db.Get(ctx, instanceKey)
 	if err != nil && !errors.Is(err, store.ErrNotFound) {
@@ -56,7 +56,12 @@ func checkStateOwner(ctx context.Context, db *store.Bolt, s Settings, log *logru
 				"set INSTANCE=%[3]s again; to change the name, first remove this plugin's networks with docker network rm", s.instance, s.state, before, n)
 		}
 	}
-	return db.Set(ctx, instanceKey, []byte(s.instance))
+	records := []store.Record{{Key: instanceKey, Value: []byte(s.instance)}}
+	if isNew := before == "" && !s.legacyRebooted; isNew {
+		records = append(records, store.Record{Key: rareSubnetsKey, Value: []byte("true")})
+	}
+	_, err = db.Write(ctx, store.Batch{Set: records})
+	return err
 }
 
 // countLinks returns how many links an instance has in the kernel.

@@ -11,10 +11,22 @@ import (
 	"github.com/weftnet/weft/internal/release"
 )
 
+func (f Facts) networkNamesByID() map[string]string {
+	if f.Engine == nil {
+		return nil
+	}
+	names := map[string]string{}
+	for _, n := range f.Engine.Networks {
+		names[n.ID] = n.Name
+	}
+	return names
+}
+
 // checkPlugins returns the findings that each plugin reports, or a finding for a plugin that does not respond.
 func checkPlugins(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		if p.Error == "" {
+			p.MatchLostPolicies(f.networkNamesByID())
 			for _, x := range p.Findings() {
 				if name := f.container(x.ID); name != "" && x.Code == health.EndpointLost {
 					x = x.Doing("if the container runs: docker restart %s", name)

@@ -295,7 +295,7 @@ var kinds = map[Code]Kind{
 		Do:      "create it again with driver-opt=group=NAME (Compose: up -d --force-recreate); to leave the groups, name another, such as group=none",
 	},
 	PolicyLost: {
-		Severity: Warning, Title: "the policy from `weft policy set` was lost when an earlier network with this subnet was removed",
+		Severity: Warning, Title: "the policy from `weft policy set` was lost when an earlier network with this name or subnet was removed",
 		Follows: "traffic that it blocked is allowed; only ports of `weft publish` stay closed",
 		Do:      "run `weft policy set` again",
 	},

@@ -22,6 +22,7 @@ func (d *Host) SetNames(networks, containers map[string]string) {
 	for i, e := range d.Endpoints {
 		d.Endpoints[i].Container = containers[e.ID]
 	}
+	d.MatchLostPolicies(networks)
 }
 
 // Only returns a copy with only the endpoints that match all filters, such as network=blue, and their networks and

@@ -14,11 +14,11 @@ import (
 func TestStatusShowsNamesAndPortsOfRemovedNetworks(t *testing.T) {
 	h, end := Empty(), time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	h.Phase = Serving
-	h.Networks = []status.Network{{ID: "n", Name: "shop", LostPolicy: "policy=closed\nallow lan -> * tcp 80\n"}}
+	h.Networks = []status.Network{{ID: "n", Name: "shop", LostPolicyOf: "shop", LostPolicy: "policy=closed\nallow lan -> * tcp 80\n"}}
 	h.KeptNames = []report.KeptName{{Name: "db", Address: netip.MustParseAddr("10.2.0.3"), Pool: "10.2.0.0/24", Space: "weft-local", Expires: end}}
 	h.KeptPorts = []status.KeptPorts{
 		{Container: "db", Ports: []string{"5432:5432/tcp"}, Subnets: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}, Expires: end},
-		{Container: "web", Ports: []string{"8080:80/tcp"}, Network: "n", LostPolicy: "policy=closed\nallow lan -> * tcp 80\n"},
+		{Container: "web", Ports: []string{"8080:80/tcp"}, Network: "n", LostPolicyOf: "shop", LostPolicy: "policy=closed\nallow lan -> * tcp 80\n"},
 	}
 	var text string
 	for _, row := range append(h.networks(false), h.names(false)...) {
@@ -44,7 +44,7 @@ func TestStatusShowsNamesAndPortsOfRemovedNetworks(t *testing.T) {
 func TestStatusWarnsOfLostPolicyWithoutPorts(t *testing.T) {
 	h := Empty()
 	h.Phase = Serving
-	h.Networks = []status.Network{{ID: "n", Name: "shop", LostPolicy: "policy=closed\n"}}
+	h.Networks = []status.Network{{ID: "n", Name: "shop", LostPolicyOf: "shop", LostPolicy: "policy=closed\n"}}
 	rows := h.networks(false)
 	if last := rows[len(rows)-1][0]; !strings.HasPrefix(last, "! network shop: the policy from `weft policy set` was lost") {
 		t.Errorf("the status ends with %q", last)

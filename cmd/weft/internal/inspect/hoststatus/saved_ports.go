@@ -42,7 +42,7 @@ func (d Host) policyLost(k status.KeptPorts) (f health.Finding, ok bool) {
 		return f, false
 	}
 	n := d.Networks[at]
-	f = policyLostOn(n, k.LostPolicy)
+	f = policyLostOn(n, k.LostPolicy, k.LostPolicyOf)
 	f.Detail = fmt.Sprintf("%s of %s stays closed", strings.Join(k.Ports, " "), k.Container)
 	return f.Doing("%s && docker restart %s", f.Do, k.Container), true
 }
@@ -54,15 +54,21 @@ func (d Host) networkPolicyLost(n status.Network) (f health.Finding, ok bool) {
 	if n.LostPolicy == "" || said {
 		return f, false
 	}
-	return policyLostOn(n, n.LostPolicy), true
+	return policyLostOn(n, n.LostPolicy, n.LostPolicyOf), true
 }
 
-// policyLostOn returns a finding with the command and the Compose lines that give a network a lost policy.
-func policyLostOn(n status.Network, text string) health.Finding {
+// policyLostOn returns a finding with the command and the Compose lines that give a network a lost policy. owner is
+// the name of the network that had the policy. Unless n has that name, it may belong to another project, which the
+// policy would close. The user then has to name the network.
+func policyLostOn(n status.Network, text, owner string) health.Finding {
 	f := health.PolicyLost.Of("network "+Title(n), "").About(n.ID)
+	lines := strings.ReplaceAll(strings.TrimSpace(text), "\n", "' '")
+	if owner == "" || owner != n.Name {
+		const caution = "only the subnet matches, and another project may have taken it; name the network that had this policy"
+		return f.Doing(`%s: printf '%%s\n' '%s' | weft policy set NETWORK -`, caution, lines)
+	}
 	if rules, err := policy.Parse(text); err == nil {
 		f.Compose = compose.PolicyOptions(rules)
 	}
-	lines := strings.ReplaceAll(strings.TrimSpace(text), "\n", "' '")
 	return f.Doing(`printf '%%s\n' '%s' | weft policy set %s -`, lines, Title(n))
 }

@@ -62,9 +62,15 @@ func (r *Restorer) requestPool(
 	*undo = append(*undo, func(ctx context.Context) error {
 		return r.Call(ctx, plugin.PathReleasePool, ipam.ReleasePoolRequest{PoolID: p.PoolID}, &struct{}{})
 	})
+	subnet, _ := netip.ParsePrefix(p.Pool)
 	// A new network would fall back to router advertisements, but the engine keeps using this one's DHCPv6 pool.
-	if subnet, _ := netip.ParsePrefix(p.Pool); req.Pool == "" && slaac.IsPlaceholder(subnet.Addr()) {
+	if req.Pool == "" && slaac.IsPlaceholder(subnet.Addr()) {
 		return "", nil, errors.New("no DHCPv6 server names its IPv6 subnet; check that the server is running")
+	}
+	if r.NotePool != nil && n.Options["parent"] == "" { // A LAN's subnet is the site's.
+		if err := r.NotePool(ctx, subnet); err != nil {
+			return "", nil, err
+		}
 	}
 	data = &network.IPAMData{AddressSpace: req.AddressSpace, Pool: p.Pool, Gateway: p.Data[plugin.RequestAddressGateway]}
 	if s.Gateway != "" || data.Gateway == "" && !skips {

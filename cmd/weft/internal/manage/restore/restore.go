@@ -65,6 +65,8 @@ type Restorer struct {
 	// Driver returns access to the records of networks and endpoints, and to the pools of a tenant, or an error until the
 	// plugin serves.
 	Driver func(tenant string) (Driver, error)
+	// NotePool, if set, is called with the subnet of each restored pool that weft may have chosen.
+	NotePool func(ctx context.Context, subnet netip.Prefix) error
 
 	// HostName selects this host's value in options that list per-host values.
 	HostName string

@@ -1,0 +1,38 @@
+package hoststatus
+
+import (
+	"slices"
+
+	"github.com/weftnet/weft/driver/status"
+)
+
+// MatchLostPolicies assigns the policies of removed networks to the networks with the same names. The plugin can only
+// match them by subnet, which another project may have taken. names has Docker's networks by ID.
+func (d *Host) MatchLostPolicies(names map[string]string) {
+	d.Networks = slices.Clone(d.Networks) // Copies of a Host share its lists.
+	d.KeptPorts = slices.Clone(d.KeptPorts)
+	for i := range d.Networks {
+		if name := names[d.Networks[i].ID]; name != "" {
+			d.matchLostPolicy(&d.Networks[i], name)
+		}
+	}
+	for i, k := range d.KeptPorts {
+		name := names[k.Network]
+		if k.LostPolicyOf != "" && name != "" && name != k.LostPolicyOf {
+			d.KeptPorts[i].Network = ""
+		}
+	}
+}
+
+func (d *Host) matchLostPolicy(n *status.Network, name string) {
+	at := slices.IndexFunc(d.RemovedPolicies, func(p status.RemovedPolicy) bool { return p.Name == name })
+	if at < 0 && n.LostPolicyOf == "" {
+		return // No name is recorded, so the match by subnet stays.
+	}
+	n.LostPolicy, n.LostPolicyOf = "", ""
+	if at < 0 || n.PolicyByCommand || slices.Contains(d.RemovedPolicies[at].InEffectOn, n.ID) {
+		return
+	}
+	n.Name = name
+	n.LostPolicy, n.LostPolicyOf = d.RemovedPolicies[at].Policy, name
+}
