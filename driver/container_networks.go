@@ -104,6 +104,7 @@ func (d *Driver) findSiblings() {
 	for _, n := range d.networks {
 		for _, e := range n.endpoints {
 			e.siblingLANs, e.siblingAddrs = d.siblingNetworksLocked(n, e)
+			e.sharedSubnets = d.sharedSubnetsLocked(n, e)
 		}
 	}
 }
@@ -119,7 +120,8 @@ func (d *Driver) updateSiblings(ctx context.Context, sandbox string) {
 		if n == nil {
 			continue
 		}
-		if siblingLANs, siblingAddrs := d.siblingNetworksLocked(n, e); !slices.Equal(e.siblingLANs, siblingLANs) || !slices.Equal(e.siblingAddrs, siblingAddrs) {
+		lans, addrs := d.siblingNetworksLocked(n, e)
+		if !slices.Equal(e.siblingLANs, lans) || !slices.Equal(e.siblingAddrs, addrs) || !slices.Equal(e.sharedSubnets, d.sharedSubnetsLocked(n, e)) {
 			others = append(others, place{e.rec.Network, e.rec.ID})
 		}
 	}
@@ -145,6 +147,7 @@ func (d *Driver) updateFromSiblingsLocked(ctx context.Context, n *network, e *en
 	}
 	d.mu.Lock()
 	e.siblingLANs, e.siblingAddrs = d.siblingNetworksLocked(n, e)
+	e.sharedSubnets = d.sharedSubnetsLocked(n, e)
 	after := d.endpointStateLocked(n, e).Elements
 	d.mu.Unlock()
 	// An nftables interval set accepts no overlaps, so remove the old elements before adding the new ones.

@@ -223,6 +223,8 @@ type endpoint struct {
 	siblingLANs []netip.Prefix
 	// siblingAddrs has the addresses that the container has on other networks.
 	siblingAddrs []netip.Addr
+	// sharedSubnets has the subnets of the container's other bridges.
+	sharedSubnets []sharedSubnet
 	// gateway is set if the container got another IPv4 gateway than that of the network's record.
 	gateway netip.Addr
 	// requester is the container name that came with the address request, until the first Join has used it.
@@ -307,8 +309,8 @@ func (d *Driver) endpointStateLocked(n *network, e *endpoint) datapath.State {
 	if !n.serves.Load() {
 		s.ServicePorts = nil
 	}
-	s.Elements = slices.Concat(s.Elements, mode.ReplyViaHost(e.rec, e.siblingLANs),
-		n.table.Load().Container(mode.Container(e.rec, true)))
+	s.Elements = slices.Concat(s.Elements, mode.ReplyViaHost(e.rec, e.siblingLANs), e.sharedSubnetElementsLocked(),
+		n.table.Load().Container(e.policyContainerLocked(true)))
 	if !n.traits.Parent {
 		s.Elements = append(s.Elements, mode.SiblingSources(n.rec, e.rec, e.siblingAddrs)...)
 	}

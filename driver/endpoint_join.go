@@ -202,6 +202,7 @@ func (d *Driver) leaveLocked(ctx context.Context, n *network, e *endpoint) error
 	rec := recordAfterLeave(e.rec)
 	d.mu.Lock()
 	e.joined, e.linkLost, e.siblingLANs, e.siblingAddrs = false, false, nil, nil
+	e.sharedSubnets = nil
 	e.loaded = false // The engine is about to call DeleteEndpoint.
 	d.mu.Unlock()
 	err := d.commitEndpointLocked(ctx, e, rec)

@@ -48,6 +48,7 @@ var bridgeCases = []bridgeCase{
 	{name: "routed6", options: "com.docker.network.bridge.gateway_mode_ipv6=routed", v4: true, v6: true, ports: web},
 	{name: "trusted", options: "com.docker.network.bridge.trusted_host_interfaces=vpn0:vpn1", v4: true, ports: web},
 	{name: "reply", options: "com.docker.network.bridge.gateway_mode_ipv4=routed reply=same", v4: true, v6: true},
+	{name: "masquerade-bridges", options: "masquerade_bridges=true", v4: true, v6: true},
 	{name: "inhibit", options: "com.docker.network.bridge.inhibit_ipv4=true", v4: true, v6: true},
 	{name: "binding", options: "com.docker.network.bridge.host_binding_ipv4=192.0.2.7", v4: true, v6: true, ports: web},
 	{name: "existing", options: "bridge=br0", v4: true, v6: true, ports: web},

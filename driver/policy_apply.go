@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -42,7 +41,7 @@ func (d *Driver) containers(n *network) []policy.Container {
 func (n *network) containersLocked() []policy.Container {
 	list := make([]policy.Container, 0, len(n.endpoints))
 	for _, e := range n.endpoints {
-		list = append(list, mode.Container(e.rec, e.holdsLocked()))
+		list = append(list, e.policyContainerLocked(e.holdsLocked()))
 	}
 	return list
 }

@@ -88,7 +88,7 @@ func checkEgress(n *record.Network) error {
 		"com.docker.network.bridge.trusted_host_interfaces": len(o.Trusted) > 0,
 		"com.docker.network.host_ipv4":                      o.Host4.IsValid(),
 		"com.docker.network.host_ipv6":                      o.Host6.IsValid(),
-		"reply":                                             o.Reply != "",
+		"reply":                                             o.Reply == record.ReplySame,
 		"host_firewall":                                     o.HostFirewall,
 	} {
 		if given {
@@ -114,7 +114,7 @@ func checkExisting(n record.Network) error {
 		return fmt.Errorf("option com.docker.network.bridge.inhibit_ipv4: has no effect with bridge=%s, which gets no address anyway; remove it", o.Bridge)
 	case len(o.Trusted) > 0:
 		return fmt.Errorf("option com.docker.network.bridge.trusted_host_interfaces: has no effect with bridge=%s, which is not isolated; remove it", o.Bridge)
-	case o.Reply != "":
+	case o.Reply == record.ReplySame:
 		return fmt.Errorf("option reply: has no effect with bridge=%s, where clients reach containers without passing through this host; remove it", o.Bridge)
 	case o.Gateway4 != record.GatewayNAT || o.Gateway6 != record.GatewayNAT:
 		return fmt.Errorf("gateway modes: have no effect with bridge=%s, which is not isolated; remove the option", o.Bridge)

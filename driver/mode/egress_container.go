@@ -31,7 +31,7 @@ func checkVia(n record.Network) error {
 		{o.Host4.IsValid() || o.Host6.IsValid(), "com.docker.network.host_ipv4 and host_ipv6", notByHost},
 		{o.Gateway4 != record.GatewayNAT || o.Gateway6 != record.GatewayNAT, "gateway modes other than nat", notByHost},
 		{len(o.Trusted) > 0, bridge + "trusted_host_interfaces", notByHost},
-		{o.Reply != "", "reply", notByHost},
+		{o.Reply == record.ReplySame, "reply", notByHost},
 		{o.InhibitIPv4, bridge + "inhibit_ipv4", "containers send to the gateway's address"},
 		{slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return s.Router() != s.Gateway.Addr() }),
 			"--aux-address DefaultGatewayIPv4 and DefaultGatewayIPv6", "traffic would bypass this host"},

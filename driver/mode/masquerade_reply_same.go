@@ -6,7 +6,7 @@ import (
 )
 
 // externalElements returns the elements for traffic between the network and other networks: masquerading or a fixed
-// source address, the gateway modes, and reply=same.
+// source address, the gateway modes, reply=same and masquerade_bridges.
 func (Bridge) externalElements(n record.Network, br string) []datapath.Element {
 	if n.Options.Egress != record.EgressDriver {
 		return nil
@@ -38,6 +38,9 @@ func (Bridge) externalElements(n record.Network, br string) []datapath.Element {
 	for _, f := range record.Families {
 		if !n.Has(f) {
 			continue
+		}
+		if n.Options.Reply == record.ReplyBridges && n.Options.Bridge == "" { // An existing bridge masquerades all clients.
+			out = append(out, datapath.Element{Set: datapath.SetMasqueradeBridges, Link: br, Net: f.All()})
 		}
 		switch n.Options.Gateway(f) {
 		case record.GatewayUnprotected:

@@ -51,7 +51,7 @@ func needsHostInSubnet(n record.Network, t Traits) string {
 		{o.DNS, o.DNSOption()},
 		{o.Discovery.On(), "discovery"},
 		{o.Publish == record.PublishAll, "publish=all"},
-		{o.Reply != "", "reply"},
+		{o.Reply == record.ReplySame, "reply"},
 		{o.HostFirewall, "host_firewall"},
 		{routes(o.Gateway4), "gateway_mode_ipv4=" + string(o.Gateway4)},
 		{routes(o.Gateway6), "gateway_mode_ipv6=" + string(o.Gateway6)},

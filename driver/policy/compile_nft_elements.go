@@ -55,6 +55,8 @@ type Container struct {
 	Port   string // the container's bridge port; "" if it is not connected
 	Addrs  []netip.Prefix
 	Groups []string
+	// OtherAddrs has the container's addresses on other networks, to which its published ports may lead.
+	OtherAddrs []netip.Addr
 }
 
 // party is a Party with its class, the number by which the kernel's sets identify it.
@@ -182,6 +184,9 @@ func (t *Table) Container(c Container) []datapath.Element {
 		host := netip.PrefixFrom(a.Addr(), a.Addr().BitLen())
 		out = append(out, datapath.Element{Set: datapath.SetMember, Net: host, Class: class})
 		put(t.routedRow(r, a.Addr(), c.Groups), datapath.Element{Net: host}, datapath.SetInto, datapath.SetOutOf, datapath.SetShutIn, datapath.SetShutOut)
+	}
+	for _, a := range c.OtherAddrs {
+		out = append(out, datapath.Element{Set: datapath.SetMemberAlias, Link: t.place.Bridge, Net: netip.PrefixFrom(a, a.BitLen()), Class: class})
 	}
 	if t.place.LAN {
 		out = append(out, t.zoneElements(port, datapath.SetFrameZone, datapath.SetFrameZoneDefault)...)

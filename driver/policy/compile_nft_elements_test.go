@@ -31,7 +31,7 @@ func TestNftElementsGiveSameVerdictsAsDecide(t *testing.T) {
 			others = append(others, Party{Addr: netip.MustParseAddr(a)})
 		}
 		for _, c := range members {
-			els := m.Container(Container{"port", []netip.Prefix{netip.MustParsePrefix("172.18.0.2/16")}, c.Groups})
+			els := m.Container(Container{"port", []netip.Prefix{netip.MustParsePrefix("172.18.0.2/16")}, c.Groups, nil})
 			for _, o := range others {
 				class := classOf(m, o)
 				for _, proto := range []datapath.Proto{datapath.TCP, datapath.UDP, ICMP, ICMPv6, 47} {

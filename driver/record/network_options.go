@@ -309,6 +309,8 @@ var options = map[string]option{
 	"reply":               {bridgeOnly, setChoice(func(s *settings) *Reply { return &s.Reply }, ReplySame)},
 	plugin.OptionHostIPv4: {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.Host4 }, IPv4)},
 	plugin.OptionHostIPv6: {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.Host6 }, IPv6)},
+
+	OptionMasqueradeBridges: {bridgeOnly, setMasqueradeBridges},
 }
 
 // ParseNetworkOptions parses the Options of CreateNetwork and GwAllocCheck into a Network without

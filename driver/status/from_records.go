@@ -76,6 +76,9 @@ func notable(n record.Network) map[string]string {
 	if o.HostFirewall {
 		m[record.OptionHostFirewall] = "true"
 	}
+	if o.Reply == record.ReplyBridges {
+		m[record.OptionMasqueradeBridges] = "true"
+	}
 	if o.FastPath {
 		m["fastpath"] = "true"
 	}

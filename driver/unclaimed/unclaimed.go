@@ -117,7 +117,7 @@ func toContainer(r datapath.TableRoute) bool {
 // portSets are the sets whose elements belong to a link, whatever the address.
 var portSets = []datapath.Set{
 	datapath.SetPorts, datapath.SetSenders, datapath.SetSources, datapath.SetSourceNets, datapath.SetBindings, datapath.SetFrameRemote,
-	datapath.SetRoutedMember,
+	datapath.SetRoutedMember, datapath.SetMemberAlias,
 }
 
 func filter[T any](list []T, keep func(T) bool) []T {

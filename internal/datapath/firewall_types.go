@@ -155,7 +155,7 @@ func (e Element) Key() Element {
 		e.To, e.ToPort = netip.Addr{}, 0
 	case SetDirectPort, SetPriority:
 		e.ToPort = 0
-	case SetMember, SetRoutedMember, SetOutside, SetOutsideDefault, SetFramePort, SetFrameRemote, SetFrameZone, SetFrameZoneDefault:
+	case SetMember, SetMemberAlias, SetRoutedMember, SetOutside, SetOutsideDefault, SetFramePort, SetFrameRemote, SetFrameZone, SetFrameZoneDefault:
 		e.Class = 0
 	case SetInto, SetOutOf, SetFrameInto, SetFrameOutOf:
 		e.Deny = false

@@ -44,7 +44,7 @@ const (
 // Policed reports whether the set belongs to policies.
 func (s Set) Policed() bool {
 	switch s {
-	case SetPoliced, SetMember, SetRoutedMember, SetOutside, SetOutsideDefault, SetInto, SetOutOf, SetShutIn, SetShutOut:
+	case SetPoliced, SetMember, SetMemberAlias, SetRoutedMember, SetOutside, SetOutsideDefault, SetInto, SetOutOf, SetShutIn, SetShutOut:
 		return true
 	default:
 		return s.framePoliced()

@@ -54,9 +54,9 @@ type stale struct {
 	// others has the addresses and ports of all such containers, whose connections stay.
 	opened []datapath.Element
 	others map[netip.AddrPort]bool
-	// otherSubnets has new elements of SetOtherSubnets. In older flows, the container sees the client's own address and replies
-	// directly, bypassing the host: these are stale. Flows stay when an element is removed, because the container
-	// then sees an address of the host.
+	// otherSubnets has new elements of SetOtherSubnets and SetSharedSubnets. In older flows, the container sees the
+	// client's own address and replies directly, bypassing the host: these are stale. Flows stay when an element is
+	// removed, because the container then sees an address of the host.
 	otherSubnets []datapath.Element
 }
 
@@ -95,7 +95,8 @@ func (f *flows) forget(ctx context.Context, made, gone []datapath.Element, remot
 	s := stale{
 		published: slices.Concat(inSet(datapath.SetPublished, made), relayPorts(made), relayPorts(gone)),
 		withdrawn: append(inSet(datapath.SetPublished, gone), inSet(datapath.SetRemotePorts, gone)...),
-		opened:    inSet(datapath.SetRemotePorts, made), others: map[netip.AddrPort]bool{}, otherSubnets: inSet(datapath.SetOtherSubnets, made),
+		opened:    inSet(datapath.SetRemotePorts, made), others: map[netip.AddrPort]bool{},
+		otherSubnets: append(inSet(datapath.SetOtherSubnets, made), inSet(datapath.SetSharedSubnets, made)...),
 	}
 	for _, e := range remote {
 		s.others[netip.AddrPortFrom(e.To, e.ToPort)] = true

@@ -31,7 +31,8 @@ func (f *Firewall) explainLocked(err error, missing []datapath.Element) error {
 // conflicts reports whether m and h cannot both be in the set: they have the same key with other
 // data, or overlapping intervals.
 func conflicts(d ruleset.Set, m, h datapath.Element) bool {
-	if ruleset.LookupOf(h) != d.Lookup() || m.Link != h.Link || d.Set == datapath.SetOtherSubnets && m.To != h.To {
+	keyHasTo := d.Set == datapath.SetOtherSubnets || d.Set == datapath.SetSharedSubnets
+	if ruleset.LookupOf(h) != d.Lookup() || m.Link != h.Link || keyHasTo && m.To != h.To {
 		return false
 	}
 	if d.Ranged {

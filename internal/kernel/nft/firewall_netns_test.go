@@ -68,6 +68,10 @@ func sample() []datapath.Element {
 			datapath.Element{Set: datapath.SetHairpin, Net: net, Link: "wfb"}, // one subnet on two bridges
 			datapath.Element{Set: datapath.SetOtherSubnets, Net: net, To: to},
 			datapath.Element{Set: datapath.SetOtherSubnets, Net: net, To: to.Next()},
+			datapath.Element{Set: datapath.SetSharedSubnets, Net: net, Link: "wfb", To: to},
+			datapath.Element{Set: datapath.SetSharedSubnets, Net: net, Link: "wfb", To: to.Next()},
+			datapath.Element{Set: datapath.SetMemberAlias, Link: "wfb", Net: hostPrefix(to), Class: 7},
+			datapath.Element{Set: datapath.SetMasqueradeBridges, Link: "wfa", Net: every},
 			datapath.Element{Set: datapath.SetHome, Net: net, Link: "br0"},
 			datapath.Element{Set: datapath.SetMembers, Net: hostPrefix(host), Port: 4793},
 			datapath.Element{Set: datapath.SetMembers, Net: hostPrefix(host), Port: 65535},

@@ -37,6 +37,8 @@ const (
 	featurePriority
 	featureGuard
 	featureOverlap
+	featureSharedSubnets
+	featureMasqueradeBridges
 
 	featureCount = iota
 	// AllFeatures selects every rule.
@@ -69,7 +71,7 @@ var featureTable = [featureCount]struct {
 	{featureRelay, "relay", []datapath.Set{datapath.SetRelay, datapath.SetRelayed, datapath.SetRelayAs, datapath.SetDirect, datapath.SetDirectPort}},
 	{featurePublishAll, "publish_all", []datapath.Set{datapath.SetRemotePorts, datapath.SetHairpinAs}},
 	{featurePolicy, "policy", []datapath.Set{
-		datapath.SetPoliced, datapath.SetMember, datapath.SetOutside, datapath.SetOutsideDefault,
+		datapath.SetPoliced, datapath.SetMember, datapath.SetMemberAlias, datapath.SetOutside, datapath.SetOutsideDefault,
 		datapath.SetInto, datapath.SetOutOf, datapath.SetShutIn, datapath.SetShutOut,
 		datapath.SetFramePort, datapath.SetFrameRemote, datapath.SetFrameZone, datapath.SetFrameZoneDefault,
 		datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut,
@@ -82,6 +84,8 @@ var featureTable = [featureCount]struct {
 	{featureGuard, "guard", []datapath.Set{SetGuard, SetLifted}},
 	// For overlapping networks. The name is hashed with the rules, so another one would rebuild the tables of every host.
 	{featureOverlap, "twins", []datapath.Set{datapath.SetFrameTwins}},
+	{featureSharedSubnets, "shared_subnets", []datapath.Set{datapath.SetSharedSubnets}},
+	{featureMasqueradeBridges, "masquerade_bridges", []datapath.Set{datapath.SetMasqueradeBridges}},
 }
 
 // featureOfSet is featureTable by set.

@@ -73,6 +73,9 @@ func policyChains(t *nftables.Table) []*nftables.Chain {
 		// Chain out_of_network selects connections whose client is a container with a policy, and finds the class of
 		// the server.
 		"out_of_network",
+		// Chain shared_network applies the policy of the client's network to a port that one of its containers publishes
+		// on another network.
+		"shared_network",
 		// Chain allowed restores the priority, which held a class. It returns, because the policy of the other side may
 		// still drop the packet.
 		"allowed",

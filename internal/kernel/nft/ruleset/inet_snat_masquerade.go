@@ -45,6 +45,7 @@ func postrouting() []Rule {
 		// through this network, whatever its default route is.
 		rs = append(rs, in("postrouting", family(v6), isIn(suffix("reply", v6), oif), isNotIn(suffix("home", v6), saddr(v6), oif), masquerade()))
 	}
+	rs = append(rs, masqueradeBetweenBridges()...)
 	// Other packets to containers keep their source.
 	rs = append(rs, in("postrouting", isIn("bridges", oif), verdict(expr.VerdictReturn)))
 	for _, v6 := range families {

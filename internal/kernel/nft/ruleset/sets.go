@@ -152,6 +152,7 @@ func setDefs() []Set {
 		defs = append(defs, Set{Set: datapath.SetRemotePorts, slot: slot, Key: []field{fieldProto, fieldPort}, data: []field{fieldTo, fieldToPort}})
 	}
 	defs = append(defs, policySets()...)
+	defs = append(defs, betweenBridgesSets()...)
 	return defs
 }
 

@@ -58,6 +58,7 @@ func New(name string, support Support) (*Tables, error) {
 		postrouting(), noRedirects(),
 		onlyWith(featureLAN, nameResponses()),
 		onlyWith(featurePolicy, policies()),
+		onlyWith(featurePolicy|featureSharedSubnets, sharedNetworkPolicy()),
 		onlyWith(featureEgressAllow, egressAllow()),
 	)
 	if support.Sockets {
