@@ -69,6 +69,7 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 		return c.Facts, err
 	}
 	c.readGatewayFlows()
+	c.readPublisher(src.Engine)
 	if err := c.readNamespaces(ctx); err != nil { // read the namespaces after the probe, which fills the neighbor tables
 		return c.Facts, err
 	}

@@ -33,7 +33,7 @@ func Explain(f Facts) Answer {
 		w.checkRunning, w.checkOverlap, w.checkHostToTenant, w.checkMACFilter, w.checkArrival, w.checkCommonNetwork,
 		w.checkLANToBridge, w.checkSLAAC, w.checkAdvertisedAddress, w.checkSender, w.checkHostLinks,
 		w.checkEgress, w.checkGateway, w.checkGatewayFlows, w.checkIsolation, w.checkHostRoutes,
-		w.checkRemoteHost, w.checkNextHop, w.checkReceiver,
+		w.checkRemoteHost, w.checkNextHop, w.checkReceiver, w.checkDirectReply,
 		func() { w.checkFirewall(false) }, func() { w.checkForwarding(false) }, w.checkListener,
 		w.checkReturnRoute, func() { w.checkFirewall(true) }, func() { w.checkForwarding(true) },
 		w.checkSenderAnnounced, w.checkAnswered,
@@ -86,6 +86,7 @@ func Explain(f Facts) Answer {
 		a.Steps = append(a.Steps, Step{Where: f.From.Name, Found: fmt.Sprintf("its interface allows packets of %d bytes; %s", f.Full, a.Why), Stops: true})
 	}
 	f.noteMissingZone(&a)
+	f.noteKeptSource(&a)
 	f.adviseThreadRoutes(&a)
 	return a
 }

@@ -33,6 +33,11 @@ type Facts struct {
 	// enginePorts has the ports that the engine publishes for the receiver, if that is in a tenant's network.
 	enginePorts []engine.Port
 
+	// publisher is the container behind the receiver's published port, if the sender is a container too.
+	publisher        Side
+	sourceKept       bool // whether the publisher sees the sender's own address
+	senderWithoutNAT bool // whether the options of the sender's network rule out masquerading
+
 	// macFilter is set if the LAN drops the frames of the side that is a container.
 	macFilter *cause
 

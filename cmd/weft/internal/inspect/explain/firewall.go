@@ -75,6 +75,9 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 	by, _ := w.egressAllowlist()
 	chain := strings.TrimRight(s.Chain, "46")  // some chains exist once per IP family
 	chain = strings.TrimSuffix(chain, "_twin") // or once more for networks that overlap
+	if c, ok := w.sharedPolicyCause(chain); ok {
+		return c
+	}
 	switch {
 	case by != "" && slices.Contains([]string{"confined_nat", "confined_input", "stateless", "resolve"}, chain):
 		return egressRefused(by)
