@@ -38,7 +38,7 @@ const (
 const (
 	unrouted = "the built-in bridge of 20.10 lets neighbors that route to the container reach its published ports there, " +
 		"whatever the host IP says; engine 28 closed this, ours is closed on both"
-	proxied   = "the built-in bridge passes these connections through a proxy process; ours translates and keeps the client's address"
+	proxied   = "the built-in bridge masquerades or proxies these connections; ours keeps the client's address, unless it has masquerade_bridges=true"
 	rawDrop   = "engine 28 drops in its raw table whatever comes for a container's address in mode nat, answers to connections of the container included"
 	noDefault = "the built-in bridge of 20.10 leaves a default route in internal networks; engine 28 and ours do not"
 )

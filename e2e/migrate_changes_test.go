@@ -223,7 +223,7 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 		harness.OnlyNightly(t, "the advice for a project that an earlier release has opened")
 		u := newAdvisee(t, e)
 		u.write(t, "compose.yaml", fmt.Sprintf(databaseProject, harness.Image))
-		u.types("weft migrate --in-place && sed -i '/driver_opts/d; /host_binding_ipv4/d' compose.yaml && compose up -d")
+		u.types("weft migrate --in-place && sed -i '/driver_opts/d; /masquerade_bridges/d; /host_binding_ipv4/d' compose.yaml && compose up -d")
 		e.Sees(t, e.LAN.Client, harness.Host4+":5432", harness.Client4)
 		u.follows(u.types("weft migrate"), "To apply Docker's defaults, type:")
 		u.types("weft ps | grep 127.0.0.1:5432")

@@ -42,6 +42,7 @@ func TestReleased(t *testing.T) {
 		write func(t *testing.T, dir string)
 	}{
 		{"engine", released.WriteEngine},
+		{"between bridges", released.WriteBetweenBridges},
 		{"closed ports", released.WriteClosedPorts},
 		{"identities", released.WriteIdentities},
 		{"LAN changes", released.WriteLANChanges},

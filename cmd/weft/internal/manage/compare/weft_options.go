@@ -20,7 +20,16 @@ func (n Network) WeftOptions() map[string]string {
 	if n.Driver != "bridge" {
 		options["mode"] = n.Driver
 	}
+	if n.Driver == "bridge" && !n.Internal {
+		options[record.OptionMasqueradeBridges] = "true"
+	}
 	return options
+}
+
+// SetEngineEgress changes the result of WeftOptions so that Docker publishes the ports.
+func SetEngineEgress(options map[string]string) {
+	options["egress"] = "engine"
+	delete(options, record.OptionMasqueradeBridges)
 }
 
 // hasEffect reports whether an option changes a network of Docker's drivers, which accept any option.

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -104,7 +105,7 @@ func driverSettings(text string) (settings []composefile.Setting) {
 		if n.Driver == "" || (compare.Network{Driver: n.Driver}).BuiltIn() {
 			continue
 		}
-		paths := [][]any{{"driver"}, {"driver_opts", "mode"}, {"driver_opts", "egress"}}
+		paths := [][]any{{"driver"}, {"driver_opts", "mode"}, {"driver_opts", "egress"}, {"driver_opts", record.OptionMasqueradeBridges}}
 		if n.IPAM.Driver == n.Driver {
 			paths = append(paths, []any{"ipam", "driver"})
 		}

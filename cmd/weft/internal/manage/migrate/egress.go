@@ -14,7 +14,7 @@ func (p *Plan) chooseEgress(override map[string]network) error {
 	scope := p.config.scope(p.options, p.rules)
 	reasons := scope.EngineEgressReasons(sortedKeys(keys), plain, p.options.Egress)
 	for name := range reasons {
-		override[keys[name]].Options["egress"] = "engine"
+		compare.SetEngineEgress(override[keys[name]].Options)
 	}
 	if p.options.Egress != "" {
 		return nil

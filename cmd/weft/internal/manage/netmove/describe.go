@@ -74,7 +74,7 @@ func (p *Plan) predict(ctx context.Context) error {
 func (p *Plan) noteDifferences() {
 	from, to := p.move.From, p.move.To
 	for _, option := range slices.Sorted(maps.Keys(from.Options)) {
-		if _, stays := to.Options[option]; !stays && option != record.OptionMode {
+		if _, stays := to.Options[option]; !stays && option != record.OptionMode && option != record.OptionMasqueradeBridges {
 			p.notef("The option %s=%s is left out: Docker's driver ignores it.", option, from.Options[option])
 		}
 	}

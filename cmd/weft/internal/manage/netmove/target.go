@@ -99,7 +99,7 @@ func (p *Plan) chooseEgress() error {
 	plain := p.move.networksWith(p.move.To.successor())
 	reason, needed := p.options.EngineEgressReasons([]string{name}, plain, p.options.Egress)[name]
 	if needed || p.options.Egress == "engine" && plain[name].Mode() == record.ModeBridge && !plain[name].Internal {
-		p.move.To.Options["egress"] = "engine"
+		compare.SetEngineEgress(p.move.To.Options)
 	}
 	if !needed || p.options.Egress != "" {
 		return nil
