@@ -109,6 +109,7 @@ func TestInvalidNetworkOptionsAreRejectedWithAdvice(t *testing.T) {
 		{"brigde", "br0", []string{`did you mean "bridge"`}},
 		{"MTU", "1500", []string{`did you mean "mtu"`}},
 		{"masquerade_bridges", "all", []string{"option masquerade_bridges", `"all"`}},
+		{"masquerade", "false", []string{"enable_ip_masquerade", "masquerade_bridges"}},
 		{"fastpath", "fast", []string{"option fastpath", `"fast"`}},
 		{"mode", "macvlan", []string{`"macvlan"`, "valid are bridge, overlay"}},
 		{"mtu", "575", []string{"option mtu", "576 to 65535", "IPv6 1280"}},

@@ -20,6 +20,7 @@ var optionHints = map[string]string{
 	"enable_ipv6": "is a flag; use --ipv6 (Compose: enable_ipv6: true)",
 	"attachable":  "is a flag; use --attachable (Compose: attachable: true)",
 	"reply":       "is for bridge networks of weft's, where clients' packets pass this host; remove it, or use -o mode=bridge",
+	"masquerade":  "is ambiguous; use " + plugin.OptionMasquerade + " for outgoing traffic, or masquerade_bridges for published ports",
 	"encrypted":   "is for networks that span hosts; add -o mode=overlay, or remove it",
 	"rate_in":     noRatesHint,
 	"rate_out":    noRatesHint,
