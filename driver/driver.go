@@ -78,6 +78,9 @@ type Driver struct {
 	hooked       atomic.Bool // hooked is set once an endpoint has installed the FORWARD hook; see ensureNewEndpointLocked.
 	loggedIfName atomic.Bool // loggedIfName is set once logIfName has logged its warning.
 
+	// lanInterfaces has the host's own LAN interfaces until the next reconciliation, so that Join reads no routes.
+	lanInterfaces atomic.Pointer[[]string]
+
 	// These flags are atomic because a reconciliation sets them while it holds no lock.
 	searchedLinks       atomic.Bool // searchedLinks is set once findLostLinks need not search again.
 	loggedSearchFailure atomic.Bool // loggedSearchFailure is set once findLostLinks has logged a failure.

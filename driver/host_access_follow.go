@@ -25,6 +25,7 @@ const (
 type hostAccessKernel interface {
 	SetHostAccess(ctx context.Context, x datapath.HostAccess) error
 	PruneHostAccess(ctx context.Context) error
+	LANInterfaces(ctx context.Context) ([]string, error)
 }
 
 // noteParentAddresses records the parent's present addresses to which containers reply directly. Repair then adds
@@ -61,6 +62,7 @@ func (d *Driver) syncAllHostAccess(ctx context.Context) error {
 	if !ok || d.restoring() {
 		return nil
 	}
+	d.lanInterfaces.Store(nil)
 	err := k.PruneHostAccess(ctx)
 	d.mu.Lock()
 	networks := filter(slices.Collect(maps.Values(d.networks)), func(n *network) bool { return !n.deleting })
@@ -101,22 +103,41 @@ func (d *Driver) syncHostAccess(ctx context.Context, n *network) error {
 	endpoints = filter(endpoints, func(e record.Endpoint) bool { return e.Reach })
 	var addrs []netip.Prefix
 	if rec.Options.HostAccess && len(endpoints) > 0 {
-		bridge, _, err := d.host.Link(ctx, engineBridge)
-		if err != nil {
+		var err error
+		if addrs, err = d.reachableHostAddrs(ctx, k, rec); err != nil {
 			return err
 		}
-		parent, _, err := d.host.Link(ctx, rec.Parent())
-		if err != nil {
-			return err
-		}
-		// If the engine's bridge overlaps the LAN, its address may be that of a device there.
-		addrs = filter(bridge.Addrs, func(p netip.Prefix) bool {
-			_, onLink := rec.Subnet(p.Addr())
-			return !onLink
-		})
-		addrs = append(addrs, parent.Addrs...)
 	}
 	return k.SetHostAccess(ctx, hostAccessOf(rec, endpoints, addrs))
+}
+
+// reachableHostAddrs returns the addresses at which a network's containers reach the host directly: those of the engine's
+// bridge, of the parent, and of the host's own LAN. The host replies directly, so a router between a VLAN and that LAN
+// would see only half of each connection.
+func (d *Driver) reachableHostAddrs(ctx context.Context, k hostAccessKernel, n record.Network) (addrs []netip.Prefix, err error) {
+	lans := d.lanInterfaces.Load()
+	if lans == nil {
+		found, err := k.LANInterfaces(ctx)
+		if err != nil {
+			return nil, err
+		}
+		lans = &found
+		d.lanInterfaces.Store(lans)
+	}
+	others := filter(*lans, func(name string) bool { return name != n.Parent() })
+	for _, name := range append([]string{engineBridge, n.Parent()}, others...) {
+		link, _, err := d.host.Link(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range link.Addrs {
+			// If another link's subnet overlaps the network's, its address may be that of a device there.
+			if _, onLink := n.Subnet(p.Addr()); !onLink || name == n.Parent() {
+				addrs = append(addrs, p)
+			}
+		}
+	}
+	return addrs, nil
 }
 
 // hostAccessOf returns what leads the endpoints to those of the host's addresses to which one of them has no route.

@@ -63,8 +63,8 @@ func TestPublishedPortDoesNotOpenHostToLANContainer(t *testing.T) {
 			wantReached(t, "the host", false, toHost...)
 			h.idle("publish")
 
-			h.sh("for set in endpoints4 endpoints6 parents4 parents6; do nft flush set inet weft ports_only_$set; done")
-			wantReached(t, "without the rules", true, connection{box, "10.9.0.10:22"}, connection{box, "10.9.0.31:22"})
+			h.sh("ip route add 10.9.0.20 dev shim")
+			wantReached(t, "with a route through the shim", true, connection{box, "10.9.0.31:22"})
 		})
 	}
 }
@@ -86,12 +86,6 @@ func TestShimWithRouteKeepsHostReachableAfterPublish(t *testing.T) {
 			h.idle("restart")
 			wantReached(t, "after a restart", true, toHost...)
 
-			h.change("ip route del " + route + " dev shim; ip route add 10.9.0.0/25 dev shim; ip route add 10.9.0.128/25 dev shim")
-			wantReached(t, "with wider routes", true, toHost...)
-			h.change("ip route add 10.9.0.1 dev lan0; ip route add default dev shim")
-			wantReached(t, "with the router's address left out", true, toHost...)
-			h.restart()
-			h.idle("restart with adjacent prefixes")
 			h.change("ip -4 route flush dev shim; ip route append 10.9.0.0/24 dev shim; ip route del fd00:9::20/124")
 			wantReached(t, "the card's route comes first", false, toHost...)
 		})

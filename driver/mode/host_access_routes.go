@@ -43,16 +43,6 @@ func (b Parent) shimReplyElements(a netip.Addr) []datapath.Element {
 	return []datapath.Element{{Set: datapath.SetLANEndpoints, Net: hostPrefix(a)}}
 }
 
-// portsOnlyElements returns the elements that keep an endpoint's address from connecting to the host through the
-// host's other sub-interfaces, or through the parent.
-func (b Parent) portsOnlyElements(n record.Network, a netip.Addr) []datapath.Element {
-	list := []datapath.Element{{Set: datapath.SetPortsOnlyEndpoints, Net: hostPrefix(a)}}
-	if b.Kind == record.ModeIPvlan {
-		list = append(list, datapath.Element{Set: datapath.SetPortsOnlyParents, Link: n.Parent(), Net: hostPrefix(a)})
-	}
-	return list
-}
-
 // routesToHost returns a container's routes to the host, for one IP family.
 func routesToHost(n record.Network, e record.Endpoint, f record.Family) []record.Route {
 	hop := n.Hop(f)

@@ -119,6 +119,7 @@ func (b Parent) Network(n record.Network) datapath.State {
 	s.Elements = []datapath.Element{{Set: datapath.SetOwn, Link: own.Name}}
 	if !n.Options.HostAccess {
 		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPortsOnly, Link: own.Name})
+		s.Rules = []datapath.Rule{{Table: record.RoutingTable(n.ID), PortsOnly: true}}
 	}
 	if n.Internal { // the host must not forward an internal network's traffic either
 		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetInternal, Link: own.Name})
@@ -145,7 +146,12 @@ func (b Parent) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	}
 	own := record.OwnLink(n.ID)
 	for _, a := range e.Addrs {
-		r := datapath.Route{Link: own, To: a.Addr(), From: n.Parent()}
+		r := datapath.Route{Link: own, To: a.Addr()}
+		if n.Options.HostAccess {
+			r.From = n.Parent()
+		} else {
+			r.Table = record.RoutingTable(n.ID)
+		}
 		if b.Kind == record.ModeMacvlan {
 			r.MAC = e.MAC
 		}
@@ -158,7 +164,7 @@ func (b Parent) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 			s.Elements = append(s.Elements, directReplyElements(n, e, a.Addr())...)
 			s.Elements = append(s.Elements, b.lanSourceElements(n, e, a)...)
 		} else {
-			s.Elements = append(s.Elements, b.portsOnlyElements(n, a.Addr())...)
+			s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPortsOnlyEndpoints, Net: hostPrefix(a.Addr())})
 		}
 		s.Elements = append(s.Elements, b.shimReplyElements(a.Addr())...)
 		s.Forward4 = s.Forward4 || a.Addr().Is4()

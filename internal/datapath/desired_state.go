@@ -184,6 +184,9 @@ type Route struct {
 	// named in From.
 	Src  netip.Addr
 	From string
+	// Table, unless zero, is the table of a Rule with PortsOnly. The route is there instead of in the main table, and
+	// has no source address.
+	Table uint32
 }
 
 func SortedPrefixes(p []netip.Prefix) []netip.Prefix {
@@ -260,6 +263,9 @@ func (r Route) String() string {
 		t += " src " + r.Src.String()
 	} else if r.From != "" {
 		t += " src of " + r.From
+	}
+	if r.Table != 0 {
+		t += fmt.Sprintf(" table %d", r.Table)
 	}
 	mac := r.MAC.String()
 	if r.MAC == (MAC{}) {

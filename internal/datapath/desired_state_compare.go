@@ -315,7 +315,7 @@ func inheritMTU(list, other []Child) []Child {
 	return list
 }
 
-// Key returns the fields that identify the route in the kernel.
+// Key returns the fields that identify the route in the kernel. A container's address has one route, in whichever table.
 func (r Route) Key() Route { return Route{Link: r.Link, To: r.To} }
 
 // Key returns the host side of the socket.

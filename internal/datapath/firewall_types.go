@@ -94,9 +94,6 @@ const SetPortsOnly Set = "ports_only"
 // SetPortsOnlyEndpoints (Net) has the addresses of the endpoints behind the host sub-interfaces in SetPortsOnly.
 const SetPortsOnlyEndpoints Set = "ports_only_endpoints"
 
-// SetPortsOnlyParents (Link, Net) has the parent and address of each ipvlan endpoint in SetPortsOnlyEndpoints.
-const SetPortsOnlyParents Set = "ports_only_parents"
-
 // SetHostFirewall (Link) has the bridges for which the host's own firewall decides about connections from outside.
 const SetHostFirewall Set = "host_firewall"
 

@@ -17,9 +17,15 @@ type Rule struct {
 	// Idle makes a rule that routes nothing. It only tells Owned that Table, which other programs may use too, has
 	// routes of weft's.
 	Idle bool
+	// PortsOnly makes a rule without Link apply only to packets with PortTag, and to IPv4 packets from HostLinkNet.
+	PortsOnly bool
 	// Altered is set only by Owned: a part of the rule is missing, or another program's rule comes before it.
 	Altered bool
 }
+
+// HostLinkNet has the IPv4 addresses of host sub-interfaces. Before the kernel replies to an ARP request for one, it
+// looks up the route from there to the sender, without a mark.
+var HostLinkNet = netip.MustParsePrefix("169.254.0.0/16")
 
 // TableRoute is a route in a routing table other than main, or one with a Metric in main. Ensure replaces the next hop
 // of a destination. Remove leaves a route unchanged if its next hop has been replaced. A route without a next hop
@@ -42,7 +48,10 @@ const (
 )
 
 // Key returns the fields that identify the rule in the kernel.
-func (r Rule) Key() Rule { return Rule{Link: r.Link, Table: r.Table, Idle: r.Idle} }
+func (r Rule) Key() Rule {
+	r.Altered = false
+	return r
+}
 
 // Key returns the fields that identify the route in the kernel.
 func (r TableRoute) Key() TableRoute {
@@ -53,6 +62,8 @@ func (r Rule) String() string {
 	switch {
 	case r.Idle:
 		return fmt.Sprintf("rule add iif %s fwmark 0/%#x lookup %d nop", r.Link, AcceptMark, r.Table)
+	case r.PortsOnly:
+		return fmt.Sprintf("rule add fwmark %#x/%#x lookup %d\nrule add from %s lookup %[3]d", PortTag, TagMask, r.Table, HostLinkNet)
 	case r.Link == "":
 		return fmt.Sprintf("rule add fwmark 0/%#x lookup %d", AcceptMark, r.Table)
 	}

@@ -40,21 +40,15 @@ func (k *Kernel) Ensure(ctx context.Context, s datapath.State) ([]string, error)
 func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done) error {
 	ports, rules := splitElements(s.Elements)
 	firstLANSource := slices.ContainsFunc(rules, isLANSource) && !k.hasLANSources()
-	firstPortsOnly := slices.ContainsFunc(rules, isPortsOnlyEndpoint) && !k.hasPortsOnlyEndpoints()
 	if err := k.ensureElements(ctx, rules, d); err != nil {
 		return err
-	}
-	if firstPortsOnly {
-		if err := k.refreshShimRoutes(ctx); err != nil {
-			return err
-		}
 	}
 	if firstLANSource {
 		if err := k.refreshEngineBridges(ctx); err != nil {
 			return err
 		}
 	}
-	if len(s.Bridges) > 0 && !k.uplinksKnown() {
+	if (len(s.Bridges) > 0 || slices.ContainsFunc(rules, isHostSubInterface)) && !k.uplinksKnown() {
 		if err := k.refreshUplinks(ctx); err != nil {
 			return err
 		}
@@ -100,12 +94,17 @@ func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done)
 	if err := k.ensureForwarding(ctx, s.Forward4, s.Forward6, d); err != nil {
 		return err
 	}
-	if !s.Hook {
-		return nil
+	if s.Hook {
+		lines, err := k.hook.Ensure(ctx)
+		d.Lines = append(d.Lines, lines...)
+		if err != nil {
+			return err
+		}
 	}
-	lines, err := k.hook.Ensure(ctx)
-	d.Lines = append(d.Lines, lines...)
-	return err
+	if s.Hook || slices.ContainsFunc(rules, isHostSubInterface) {
+		k.updateGuestRule(ctx)
+	}
+	return nil
 }
 
 // undo removes the objects and addresses that d lists as created.
@@ -192,6 +191,9 @@ func (k *Kernel) Remove(ctx context.Context, s datapath.State) error {
 	if links == nil {
 		k.exempt(ctx, s, false)
 	}
+	if slices.ContainsFunc(rules, isHostSubInterface) {
+		k.updateGuestRule(ctx)
+	}
 	if s.Hook {
 		_, err := k.hook.Remove(ctx)
 		errs = append(errs, err)
@@ -209,6 +211,7 @@ func (k *Kernel) forgetRestored(els []datapath.Element) {
 // packet passes the new rules without them. It also lets the veth pairs of earlier releases receive BIG TCP packets.
 func (k *Kernel) Renew(ctx context.Context, s datapath.State) error {
 	k.links.AcceptBigTCP(s.Veths)
+	k.updateGuestRule(ctx) // The new tables need it, and those of release 1.1.0 did not.
 	return k.firewall.Renew(ctx, s.Elements)
 }
 
@@ -219,8 +222,8 @@ func (k *Kernel) Kept(ctx context.Context) ([]datapath.Element, error) { return 
 // Owned reads back all objects that carry weft's mark, and the state of IP forwarding and of the hook. It returns
 // held ports only after Ensure has adopted them, so that a reservation in progress is not mistaken for a leak.
 //
-// It also updates what follows other programs and is in no State: the sets of uplinks and shim routes, the
-// position of the FORWARD rule for established connections, and FORWARD rules that iptables-restore has changed.
+// It also updates what follows other programs and is in no State: the sets of uplinks and of Docker's bridges, the
+// FORWARD rules for established connections and for guests, and those that iptables-restore has changed.
 func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	var s datapath.State
 	moves := k.moves.Load()
@@ -268,9 +271,6 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	if err := k.refreshEngineBridges(ctx); err != nil {
 		return datapath.State{}, err
 	}
-	if err := k.setShimRoutes(ctx, all); err != nil {
-		return datapath.State{}, err
-	}
 	k.movesSeen.Store(moves)
 	k.noteNetworks(s, bridgeChanges)
 	s.Sockets = k.sockets.Owned()
@@ -291,6 +291,7 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 		return datapath.State{}, err
 	}
 	k.hook.PlaceEstablishedRule(ctx)
+	k.updateGuestRule(ctx)
 	return s, nil
 }
 

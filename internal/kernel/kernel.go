@@ -83,8 +83,6 @@ type Kernel struct {
 	uplinks []string   // the uplinks that were last written to the firewall
 
 	engineBridgesMu sync.Mutex // engineBridgesMu keeps an older list of links from replacing a newer one
-	// shimRoutesMu keeps an older reading of the routes from replacing a newer one.
-	shimRoutesMu sync.Mutex
 }
 
 // New opens the sockets to the kernel, in the calling thread's network namespace. It changes
@@ -125,7 +123,7 @@ func New(c Config) (_ *Kernel, err error) {
 		return nil, err
 	}
 	k.ovs = &ovs.Switch{Socket: c.OVSDB, OnHost: c.OVSDBOnHost, Instance: in.Name, Index: k.links.Index, NoOffload: k.links.NoOffload}
-	k.sockets = ports.NewSockets(ports.Config{Log: c.Log, Admits: k.admits(c.Admits), AdmitsBroadcasts: k.admitsBroadcasts})
+	k.sockets = ports.NewSockets(ports.Config{Log: c.Log, Admits: k.admits(c.Admits), AdmitsBroadcasts: k.admitsBroadcasts, NeedsPortTag: k.needsPortTag})
 	k.flows = newFlows(c.Log, k.links.AddressesOf)
 	// Packets that arrived while the table was missing went to the listening sockets, so their conntrack entries are
 	// deleted when the table is restored.
@@ -197,6 +195,9 @@ func (k *Kernel) admits(policy func(netip.Addr, datapath.Proto, netip.AddrPort) 
 		return own, own || policy == nil || policy(client, proto, to)
 	}
 }
+
+// needsPortTag is [ports.Config.NeedsPortTag].
+func (k *Kernel) needsPortTag(container netip.Addr) bool { return k.firewall.PortsOnly(container) }
 
 // RecordCopy returns the nftables storage in which an instance leaves a copy of its records while it is stopped.
 func RecordCopy(instance string) (nft.Copy, error) {

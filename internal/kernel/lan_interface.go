@@ -30,6 +30,12 @@ func (k *Kernel) PrimaryInterface(ctx context.Context) (string, error) {
 	return host.Primary()
 }
 
+// LANInterfaces returns the result of [lanlink.Host.Uplinks] for this host.
+func (k *Kernel) LANInterfaces(ctx context.Context) ([]string, error) {
+	host, err := k.lanChoices(ctx, nil)
+	return host.Uplinks(), err
+}
+
 // lanChoices describes the host for the choice of the LAN's interface. It reads only the links that have a default
 // route or an address in the subnets: discovery calls it every few seconds, also on hosts with thousands of links.
 func (k *Kernel) lanChoices(ctx context.Context, subnets []netip.Prefix) (lanlink.Host, error) {

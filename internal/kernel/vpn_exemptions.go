@@ -60,7 +60,7 @@ func (k *Kernel) exempt(ctx context.Context, s datapath.State, exist bool) {
 }
 
 // ofRoutedNetwork reports whether a rule leads to the table with the local containers of a routed network.
-func ofRoutedNetwork(r datapath.Rule) bool { return r.Link == "" && !r.Idle }
+func ofRoutedNetwork(r datapath.Rule) bool { return r.Link == "" && !r.Idle && !r.PortsOnly }
 
 // noteNetworks records the bridges and tables that Owned has found. changes is the value of exemptions.changes from
 // before they were read: if it has grown, s is outdated.

@@ -83,6 +83,9 @@ func (h Host) Primary() (string, error) {
 	return links[0].Name, nil
 }
 
+// Uplinks returns the interfaces on a LAN through which the host has a default route.
+func (h Host) Uplinks() []string { return names(h.uplinks()) }
+
 // uplinks returns the eligible links with a default route outside a VPN, the preferred one first.
 func (h Host) uplinks() []Link {
 	return h.withDefaultRoute(only(h.Links, func(l Link) bool { return l.eligible() && l.outsideVPN() }))

@@ -266,11 +266,6 @@ func (f *Firewall) replaceLinks(ctx context.Context, set datapath.Set, names []s
 	return f.replace(ctx, set, add)
 }
 
-// SetShimRouted sets the addresses that the administrator routes through a macvlan or ipvlan of the host's own.
-func (f *Firewall) SetShimRouted(ctx context.Context, prefixes []netip.Prefix) error {
-	return f.replacePrefixes(ctx, ruleset.SetShimRouted, prefixes)
-}
-
 func (f *Firewall) replacePrefixes(ctx context.Context, set datapath.Set, prefixes []netip.Prefix) error {
 	if slices.Equal(f.Prefixes(set), datapath.SortedPrefixes(prefixes)) {
 		return nil // a damaged table is left to repair, which logs the damage
@@ -329,6 +324,13 @@ func (f *Firewall) Internal(link string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.have[datapath.Element{Set: datapath.SetInternal, Link: link}]
+}
+
+// PortsOnly reports whether an address is that of a LAN container without host access.
+func (f *Firewall) PortsOnly(a netip.Addr) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.have[datapath.Element{Set: datapath.SetPortsOnlyEndpoints, Net: netip.PrefixFrom(a, a.BitLen())}]
 }
 
 // Drop deletes the tables with all their contents.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/coreos/go-iptables/iptables"
 	"github.com/sirupsen/logrus"
@@ -30,14 +31,16 @@ var engineIsolation = []string{"-j DOCKER-ISOLATION-STAGE-1", "-j DOCKER-FORWARD
 // is the first if there is no such jump. So users' rules in DOCKER-USER apply to weft's containers as to the engine's,
 // and a RETURN from there does not lead to the engine's DROP. If the jumps with which the engine isolates its own
 // networks come next, the rule follows them too. Hook also keeps a second rule, which accepts established connections
-// earlier.
+// earlier, and a third for the guests of LAN networks.
 type Hook struct {
 	log  logrus.FieldLogger
 	rule acceptRule
 	// established is the rule that accepts established connections earlier.
-	established acceptRule
-	dirs        []string // directories that are searched for iptables before PATH
-	replaced    replacements
+	established  acceptRule
+	guests       acceptRule
+	admitsGuests atomic.Bool
+	dirs         []string // directories that are searched for iptables before PATH
+	replaced     replacements
 
 	mu     sync.Mutex // mu guards the fields below, and prevents parallel runs of iptables
 	tools  map[string]*iptables.IPTables
@@ -52,6 +55,10 @@ type Hook struct {
 	placementFailed bool
 	// correctionFailed is set if the last attempt to convert or replace rules has failed, and was logged.
 	correctionFailed bool
+	// guestsSeen has the place of the rule for guests in each chain, as last read; it is nil until then.
+	// guestsFailed is set if the last attempt to correct it has failed, and was logged.
+	guestsSeen   []guestPlacement
+	guestsFailed bool
 	// installed has, for each IP family, whether all its chains had the rule when they were last read.
 	installed map[iptables.Protocol]bool
 }
@@ -63,6 +70,7 @@ func NewHook(log logrus.FieldLogger, comment string) *Hook {
 		log:         log,
 		rule:        acceptRule{comment: comment},
 		established: acceptRule{comment: comment, established: true},
+		guests:      acceptRule{comment: comment, guests: true},
 		dirs:        []string{"/usr/sbin", "/sbin"},
 		tools:       map[string]*iptables.IPTables{},
 		warned:      map[string]bool{},
@@ -82,6 +90,7 @@ type forwardChain struct {
 	// correct position. A place of 0 means that no rule is needed.
 	place, after int
 	established  placement
+	guests       guestPlacement
 }
 
 // Ensure adds weft's rule to the FORWARD chains that need it, deletes superfluous copies, and returns a line for each
@@ -157,6 +166,7 @@ func (h *Hook) Remove(ctx context.Context) (removed []string, err error) {
 			errs = append(errs, err)
 		}
 		remove(h.established.args(), c.established.copies)
+		remove(h.guests.args(), c.guests.copies)
 		remove(h.rule.args(), len(c.ours))
 		remove(h.established.argsWithoutMark(), len(c.damaged(h.established)))
 		remove(h.rule.argsWithoutMark(), len(c.damaged(h.rule)))
@@ -226,8 +236,13 @@ func (h *Hook) chainsLocked(ctx context.Context) ([]forwardChain, error) {
 				h.installed[proto] = false
 			}
 			t.established = placeEstablished(lines, h.established.args(), h.rule.args())
+			t.guests = placeGuests(lines, h.guests.args())
 			chains = append(chains, t)
 		}
+	}
+	h.guestsSeen = []guestPlacement{}
+	for _, c := range chains {
+		h.guestsSeen = append(h.guestsSeen, c.guests)
 	}
 	return chains, nil
 }

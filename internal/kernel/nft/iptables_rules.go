@@ -19,11 +19,22 @@ type acceptRule struct {
 	// established limits the rule to established connections. The rule tests the state itself: a second bit in the
 	// mark would match the marks of other programs, such as Mullvad's 0x6d6f6c65.
 	established bool
+	// guests makes the rule match datapath.GuestTag instead of datapath.AcceptMark.
+	guests bool
+}
+
+// mark returns what the rule matches in a packet's mark.
+func (r acceptRule) mark() (value, mask uint32) {
+	if r.guests {
+		return datapath.GuestTag, datapath.TagMask
+	}
+	return datapath.AcceptMark, datapath.AcceptMark
 }
 
 // args returns the rule as arguments of iptables.
 func (r acceptRule) args() []string {
-	mark := []string{"-m", "mark", "--mark", fmt.Sprintf("%#x/%#x", datapath.AcceptMark, datapath.AcceptMark)}
+	value, mask := r.mark()
+	mark := []string{"-m", "mark", "--mark", fmt.Sprintf("%#x/%#x", value, mask)}
 	return append(mark, r.argsWithoutMark()...)
 }
 
@@ -38,18 +49,18 @@ func (r acceptRule) argsWithoutMark() []string {
 
 // xtExprs returns the rule as weft writes it, with the xt matches that every version of iptables-nft reads. The comment
 // goes into the rule's user data: nft 1.1 cannot load what it prints for the match of xt_comment.
-func (r acceptRule) xtExprs() []expr.Any { return r.exprs(xtMark(), xtEstablished()) }
+func (r acceptRule) xtExprs() []expr.Any { return r.exprs(xtMark(r.mark()), xtEstablished()) }
 
 // restoredExprs returns the forms that the rule has after a saved firewall was loaded.
 func (r acceptRule) restoredExprs() [][]expr.Any {
 	return [][]expr.Any{
-		r.exprs(nativeMark(), xtEstablished()), // by iptables-restore 1.8.9 and later
+		r.exprs(nativeMark(r.mark()), xtEstablished()), // by iptables-restore 1.8.9 and later
 		r.nftExprs(),
 	}
 }
 
 // nftExprs returns the rule as nft loads it.
-func (r acceptRule) nftExprs() []expr.Any { return r.exprs(nativeMark(), nativeEstablished()) }
+func (r acceptRule) nftExprs() []expr.Any { return r.exprs(nativeMark(r.mark()), nativeEstablished()) }
 
 // exprsWithoutMark returns the expressions that follow the mark match.
 func (r acceptRule) exprsWithoutMark() []expr.Any { return r.exprs(nil, xtEstablished()) }
@@ -62,21 +73,20 @@ func (r acceptRule) exprs(mark, established []expr.Any) []expr.Any {
 	return slices.Concat(mark, established, []expr.Any{&expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept}})
 }
 
-func xtMark() []expr.Any {
-	var info xt.Unknown                                                // struct xt_mark_mtinfo1
-	info = binary.NativeEndian.AppendUint32(info, datapath.AcceptMark) // the value
-	info = binary.NativeEndian.AppendUint32(info, datapath.AcceptMark) // the mask
-	info = append(info, make([]byte, 8)...)                            // no inversion, and padding
+func xtMark(value, mask uint32) []expr.Any {
+	var info xt.Unknown // struct xt_mark_mtinfo1
+	info = binary.NativeEndian.AppendUint32(info, value)
+	info = binary.NativeEndian.AppendUint32(info, mask)
+	info = append(info, make([]byte, 8)...) // no inversion, and padding
 	return []expr.Any{&expr.Match{Name: "mark", Rev: 1, Info: &info}}
 }
 
 // nativeMark returns the mark match that iptables 1.8.7 silently omits when it lists or saves a rule.
-func nativeMark() []expr.Any {
-	bit := binary.NativeEndian.AppendUint32(nil, datapath.AcceptMark)
+func nativeMark(value, mask uint32) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: 1},
-		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: bit, Xor: make([]byte, 4)},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: bit},
+		&expr.Bitwise{SourceRegister: 1, DestRegister: 1, Len: 4, Mask: binary.NativeEndian.AppendUint32(nil, mask), Xor: make([]byte, 4)},
+		&expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: binary.NativeEndian.AppendUint32(nil, value)},
 	}
 }
 

@@ -59,10 +59,17 @@ func newProxy(c Config, f *files) *proxy {
 // connect opens a client's connection to a container. own is true if the client is this host.
 func (p *proxy) connect(ctx context.Context, own bool, proto datapath.Proto, to netip.AddrPort) (net.Conn, error) {
 	d := &net.Dialer{Timeout: dialTimeout}
+	mark := 0
 	if !own {
+		mark |= datapath.AcceptMark
+	}
+	if p.NeedsPortTag != nil && p.NeedsPortTag(to.Addr()) {
+		mark |= datapath.PortTag
+	}
+	if mark != 0 {
 		d.Control = func(_, _ string, c syscall.RawConn) (err error) {
 			cerr := c.Control(func(fd uintptr) {
-				err = os.NewSyscallError("setsockopt", unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MARK, datapath.AcceptMark))
+				err = os.NewSyscallError("setsockopt", unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_MARK, mark))
 			})
 			return errors.Join(cerr, err)
 		}

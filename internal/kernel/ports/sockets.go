@@ -84,6 +84,8 @@ type Config struct {
 	// AdmitsBroadcasts reports whether UDP broadcasts from the link with an index may reach published ports. If it is
 	// nil, none may.
 	AdmitsBroadcasts func(link int) bool
+	// NeedsPortTag reports whether only packets with [datapath.PortTag] find the route to a container. It may be nil.
+	NeedsPortTag func(container netip.Addr) bool
 	// Dial connects a proxy to a container, as the Dialer does.
 	Dial func(ctx context.Context, d *net.Dialer, network, addr string) (net.Conn, error)
 	Idle time.Duration // lifetime of a UDP session without traffic

@@ -305,8 +305,17 @@ func (l *Links) owned(ctx context.Context, list []Link) (s datapath.State, err e
 		return s, err
 	}
 	var tables []uint32
+	var portsOnly []RouteEntry
 	for _, r := range s.Rules {
-		tables = append(tables, r.Table)
+		if !r.PortsOnly {
+			tables = append(tables, r.Table)
+			continue
+		}
+		routes, err := l.routes(ctx, r.Table, byte(routeProtocol))
+		if err != nil {
+			return s, err
+		}
+		portsOnly = append(portsOnly, routes...)
 	}
 	linkAt := func(index int) (Link, error) { return at[index], nil }
 	if s.TableRoutes, err = l.ownedTableRoutes(ctx, tables, linkAt); err != nil {
@@ -317,7 +326,7 @@ func (l *Links) owned(ctx context.Context, list []Link) (s datapath.State, err e
 		return s, err
 	}
 	s.TableRoutes = append(s.TableRoutes, l.tableRoutesIn(inMain, linkAt)...)
-	s.Routes, err = l.routesIn(ctx, inMain, list)
+	s.Routes, err = l.routesIn(ctx, append(inMain, portsOnly...), list)
 	return s, err
 }
 

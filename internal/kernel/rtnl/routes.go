@@ -1,6 +1,7 @@
 package rtnl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,7 +21,7 @@ const routeProtocol = netlink.RouteProtocol('w')
 
 // hostRoute returns r in the library's form.
 func hostRoute(r datapath.Route, index int, src netip.Addr) *netlink.Route {
-	out := &netlink.Route{LinkIndex: index, Protocol: routeProtocol, Table: unix.RT_TABLE_MAIN,
+	out := &netlink.Route{LinkIndex: index, Protocol: routeProtocol, Table: int(cmp.Or(r.Table, datapath.MainTable)),
 		Dst: &net.IPNet{IP: r.To.AsSlice(), Mask: net.CIDRMask(r.To.BitLen(), r.To.BitLen())}}
 	if r.To.Is4() {
 		out.Scope = netlink.SCOPE_LINK
@@ -40,7 +41,7 @@ func (l *Links) ensureRoutes(ctx context.Context, list []datapath.Route, d *data
 			return fmt.Errorf("route to %s: %s %w", r.To, r.Link, err)
 		}
 		src := r.Src
-		if !src.IsValid() {
+		if !src.IsValid() && r.Table == 0 {
 			if _, read := sources[r.From]; !read {
 				if sources[r.From], err = l.sources(ctx, r.From); err != nil {
 					return err
@@ -49,6 +50,9 @@ func (l *Links) ensureRoutes(ctx context.Context, list []datapath.Route, d *data
 			src = sourceFor(sources[r.From], r.To)
 		}
 		changed, err := l.route(ctx, r, own, src)
+		if err == nil && r.Table != 0 {
+			err = l.restrictToTable(r, own, d)
+		}
 		if err != nil {
 			return fmt.Errorf("route to %s by %s: %w", r.To, r.Link, err)
 		}
@@ -60,6 +64,22 @@ func (l *Links) ensureRoutes(ctx context.Context, list []datapath.Route, d *data
 	return nil
 }
 
+// restrictToTable makes a route outside the main table the only one to its container. Release 1.1.0 has it in main.
+func (l *Links) restrictToTable(r datapath.Route, own Link, d *datapath.Done) error {
+	if err := l.sysctl.PortsOnly(own.Kind, own.Name, d); err != nil {
+		return err
+	}
+	r.Table = 0
+	err := l.lib.RouteDel(hostRoute(r, own.Index, netip.Addr{}))
+	if errors.Is(err, unix.ESRCH) {
+		return nil
+	}
+	if err == nil {
+		d.Say("%s: removed the route to %s from the main table", r.Link, r.To)
+	}
+	return err
+}
+
 // route creates one route and its neighbor entry. If both are new, as for a starting container, it
 // reads no table.
 func (l *Links) route(ctx context.Context, r datapath.Route, own Link, src netip.Addr) (changed bool, err error) {
@@ -68,7 +88,7 @@ func (l *Links) route(ctx context.Context, r datapath.Route, own Link, src netip
 		mac = own.MAC
 	}
 	noRoute := l.lib.RouteAdd(hostRoute(r, own.Index, src))
-	if errors.Is(noRoute, unix.EEXIST) && r.To.Is4() && l.routesThroughShim(r.To) {
+	if errors.Is(noRoute, unix.EEXIST) && r.Table == 0 && r.To.Is4() && l.routesThroughShim(r.To) {
 		// Keep the administrator's route to this container. In IPv4, the call puts weft's before it, like ip route prepend.
 		noRoute = l.lib.RouteAddEcmp(hostRoute(r, own.Index, src))
 	}
@@ -85,7 +105,7 @@ func (l *Links) route(ctx context.Context, r datapath.Route, own Link, src netip
 		}
 		return false, noEntry
 	case noRoute != nil && noEntry != nil: // both the route and its neighbor entry existed already
-		have, err := l.ownedRoutes(ctx, nil)
+		have, err := l.ownedRoutes(ctx, cmp.Or(r.Table, datapath.MainTable))
 		if err != nil || slices.ContainsFunc(have, func(x datapath.Route) bool { return x.Value() == r.Value() }) {
 			return false, err
 		}
@@ -155,17 +175,17 @@ func (l *Links) removeRoute(r datapath.Route) error {
 	return nil
 }
 
-// ownedRoutes returns weft's routes to containers. The argument all lists the host's links; if it is nil, they are
-// read.
-func (l *Links) ownedRoutes(ctx context.Context, all []Link) ([]datapath.Route, error) {
-	list, err := l.routes(ctx, unix.RT_TABLE_MAIN, byte(routeProtocol))
+// ownedRoutes returns weft's routes to containers in one table.
+func (l *Links) ownedRoutes(ctx context.Context, table uint32) ([]datapath.Route, error) {
+	list, err := l.routes(ctx, table, byte(routeProtocol))
 	if err != nil {
 		return nil, err
 	}
-	return l.routesIn(ctx, list, all)
+	return l.routesIn(ctx, list, nil)
 }
 
-// routesIn returns weft's routes to containers among list, which has the main table's routes with weft's protocol.
+// routesIn returns weft's routes to containers among list, which has routes with weft's protocol. Of two routes to one
+// container, it returns the first. The argument all lists the host's links; if it is nil, they are read.
 func (l *Links) routesIn(ctx context.Context, list []RouteEntry, all []Link) (_ []datapath.Route, err error) {
 	if len(list) == 0 {
 		return nil, nil
@@ -186,22 +206,29 @@ func (l *Links) routesIn(ctx context.Context, list []RouteEntry, all []Link) (_ 
 		return nil, err
 	}
 	sources := make(map[int][]netip.Prefix) // a cache of the source addresses for each host sub-interface
+	seen := make(map[neighborKey]bool)
 	var out []datapath.Route
 	for _, r := range list {
 		if len(r.Hops) != 1 || !r.To.IsSingleIP() {
 			continue
 		}
 		own, known := ours[r.Hops[0].Link]
-		if !known {
+		key := neighborKey{own.Index, r.To.Addr()}
+		if !known || seen[key] {
 			continue
 		}
+		seen[key] = true
+		var table uint32
+		if r.Table != datapath.MainTable {
+			table = uint32(r.Table)
+		}
 		// A route without its neighbor entry counts as missing.
-		mac, ok := macs[neighborKey{own.Index, r.To.Addr()}]
+		mac, ok := macs[key]
 		if !ok {
 			continue
 		}
 		// A route that was created while the parent had no address counts as missing once the parent has one.
-		if !r.Src.IsValid() {
+		if !r.Src.IsValid() && table == 0 {
 			have, read := sources[own.Index]
 			if !read {
 				if have, err = l.sources(ctx, own.parentAmong(all).Name); err != nil {
@@ -216,7 +243,7 @@ func (l *Links) routesIn(ctx context.Context, list []RouteEntry, all []Link) (_ 
 		if mac == own.MAC {
 			mac = datapath.MAC{}
 		}
-		out = append(out, datapath.Route{Link: own.Name, To: r.To.Addr(), MAC: mac})
+		out = append(out, datapath.Route{Link: own.Name, To: r.To.Addr(), MAC: mac, Table: table})
 	}
 	return out, nil
 }

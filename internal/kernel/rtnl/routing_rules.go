@@ -16,21 +16,46 @@ import (
 )
 
 // A datapath.Rule is two rules of the kernel for each family, with the same priority: one looks up the table, and the
-// next ends the search. An idle rule, and one without a link, is a single rule.
+// next ends the search. An idle rule, and one without a link, is a single rule. One with PortsOnly has a rule for the
+// tag, and in IPv4 one for the source.
 //
 // systemd-networkd deletes rules of other programs unless their protocol is "kernel", so the protocol cannot mark a
 // rule as weft's. Instead, weft stores the instance's link group in the bits of the rule's fwmark that the mask
 // ignores.
 
-// ruleActions returns the actions of the kernel's rules for r, in their order.
-func ruleActions(r datapath.Rule) []byte {
+// rulePart is what distinguishes the kernel's rules of one datapath.Rule.
+type rulePart struct {
+	action    byte
+	mask      int
+	hasSource bool // the rule has a source prefix
+}
+
+// ruleParts returns the kernel's rules for r in an IP family, in their order.
+func ruleParts(r datapath.Rule, family byte) []rulePart {
+	lookup := rulePart{action: unix.FR_ACT_TO_TBL, mask: datapath.AcceptMark}
+	tagged := rulePart{action: unix.FR_ACT_TO_TBL, mask: datapath.TagMask}
 	switch {
 	case r.Idle:
-		return []byte{unix.FR_ACT_NOP}
+		return []rulePart{{action: unix.FR_ACT_NOP, mask: datapath.AcceptMark}}
+	case r.PortsOnly && family == unix.AF_INET:
+		lookup.hasSource = true
+		return []rulePart{tagged, lookup}
+	case r.PortsOnly:
+		return []rulePart{tagged}
 	case r.Link == "":
-		return []byte{unix.FR_ACT_TO_TBL}
+		return []rulePart{lookup}
 	}
-	return []byte{unix.FR_ACT_TO_TBL, unix.FR_ACT_UNREACHABLE}
+	return []rulePart{lookup, {action: unix.FR_ACT_UNREACHABLE, mask: datapath.AcceptMark}}
+}
+
+func (p rulePart) selectsTag() bool { return uint32(p.mask) == datapath.TagMask }
+
+// fwmark returns the mark that the part has in the instance with a link group.
+func (p rulePart) fwmark(group uint32) uint32 {
+	if p.selectsTag() {
+		return group&^datapath.TagMask | datapath.PortTag
+	}
+	return group &^ datapath.AcceptMark
 }
 
 // ruleRoom is how far weft's rules come after the lookup of the table local, unless another rule is closer. The
@@ -41,22 +66,22 @@ const ruleRoom = 999
 
 // ruleEntry is a rule of the kernel.
 type ruleEntry struct {
-	family, action              byte
-	priority, table, mark, mask int
-	link                        string
-	inverted                    bool      // the rule applies to the packets that do not match
-	hasSource                   bool      // the rule has a source prefix
-	exemption                   Exemption // set if isExemption
+	rulePart
+	family                byte
+	priority, table, mark int
+	link                  string
+	inverted              bool      // the rule applies to the packets that do not match
+	exemption             Exemption // set if isExemption
 }
 
 // rule returns the Rule of which the entry is a part.
 func (r ruleEntry) rule() datapath.Rule {
-	return datapath.Rule{Link: r.link, Table: uint32(r.table), Idle: r.action == unix.FR_ACT_NOP}
+	return datapath.Rule{Link: r.link, Table: uint32(r.table), Idle: r.action == unix.FR_ACT_NOP, PortsOnly: r.selectsTag() || r.hasSource}
 }
 
 // ofGroup reports whether the rule belongs to the instance with that link group.
 func (r ruleEntry) ofGroup(group uint32) bool {
-	return r.mask == datapath.AcceptMark && uint32(r.mark) == group&^datapath.AcceptMark
+	return (r.mask == datapath.AcceptMark || r.selectsTag()) && uint32(r.mark) == r.fwmark(group)
 }
 
 // ofWeft reports whether the rule is part of a datapath.Rule of any instance. An Exemption is not, so these rules
@@ -85,7 +110,7 @@ func (x ruleList) intact(r datapath.Rule) bool {
 			return false
 		}
 	}
-	return slices.EqualFunc(x.mine[r], ruleActions(r), func(e ruleEntry, action byte) bool { return e.action == action && e.priority == x.priority })
+	return slices.EqualFunc(x.mine[r], ruleParts(r, x.family), func(e ruleEntry, p rulePart) bool { return e.rulePart == p && e.priority == x.priority })
 }
 
 // firstPriority returns a priority after the lookup of the table local, and before the rules of other programs that
@@ -158,7 +183,7 @@ func (l *Links) rules(ctx context.Context) ([]ruleList, error) {
 
 // parseRule parses an RTM_NEWRULE message without its netlink header.
 func parseRule(msg []byte) (ruleEntry, error) {
-	e := ruleEntry{family: msg[0], hasSource: msg[2] > 0, action: msg[7]}
+	e := ruleEntry{family: msg[0], rulePart: rulePart{hasSource: msg[2] > 0, action: msg[7]}}
 	e.inverted = nl.DeserializeRtMsg(msg).Flags&unix.FIB_RULE_INVERT != 0
 	numbers := map[uint16]*int{unix.FRA_PRIORITY: &e.priority, unix.FRA_TABLE: &e.table, unix.FRA_FWMARK: &e.mark, unix.FRA_FWMASK: &e.mask}
 	err := rtsock.EachAttr(msg[unix.SizeofRtMsg:], func(kind uint16, b []byte) error {
@@ -182,11 +207,16 @@ func (c *conn) changeRule(kind int, e ruleEntry) error {
 		flags |= unix.NLM_F_CREATE
 	}
 	req := nl.NewNetlinkRequest(kind, flags)
-	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Family: e.family, Type: e.action}})
+	header := &nl.RtMsg{RtMsg: unix.RtMsg{Family: e.family, Type: e.action}}
+	req.AddData(header)
+	if e.hasSource {
+		header.Src_len = uint8(datapath.HostLinkNet.Bits())
+		req.AddData(nl.NewRtAttr(unix.FRA_SRC, datapath.HostLinkNet.Addr().AsSlice()))
+	}
 	req.AddData(nl.NewRtAttr(unix.FRA_PRIORITY, nl.Uint32Attr(uint32(e.priority))))
 	req.AddData(nl.NewRtAttr(unix.FRA_TABLE, nl.Uint32Attr(uint32(e.table))))
-	req.AddData(nl.NewRtAttr(unix.FRA_FWMARK, nl.Uint32Attr(c.group&^datapath.AcceptMark)))
-	req.AddData(nl.NewRtAttr(unix.FRA_FWMASK, nl.Uint32Attr(datapath.AcceptMark)))
+	req.AddData(nl.NewRtAttr(unix.FRA_FWMARK, nl.Uint32Attr(e.fwmark(c.group))))
+	req.AddData(nl.NewRtAttr(unix.FRA_FWMASK, nl.Uint32Attr(uint32(e.mask))))
 	if e.link != "" {
 		req.AddData(nl.NewRtAttr(unix.FRA_IIFNAME, nl.ZeroTerminated(e.link)))
 	}
@@ -194,7 +224,7 @@ func (c *conn) changeRule(kind int, e ruleEntry) error {
 	_, err := c.Execute(req, 0)
 	if errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT) {
 		return fmt.Errorf("this kernel has no policy routing (CONFIG_IP_MULTIPLE_TABLES); "+
-			"use another kernel, or remove the option egress or mode=routed: %w", err)
+			"use another kernel, or do without the option egress, mode=routed, and -p on a LAN network that lacks host_access: %w", err)
 	}
 	return err
 }
@@ -241,8 +271,8 @@ func (l *Links) placeRules(ctx context.Context, lists []ruleList, want []datapat
 			if x.intact(r) {
 				continue
 			}
-			for _, action := range ruleActions(r) {
-				e := ruleEntry{family: x.family, action: action, priority: x.priority, table: int(r.Table), link: r.Link}
+			for _, part := range ruleParts(r, x.family) {
+				e := ruleEntry{family: x.family, rulePart: part, priority: x.priority, table: int(r.Table), link: r.Link}
 				if err := l.change.changeRule(unix.RTM_NEWRULE, e); err != nil {
 					return fmt.Errorf("add the routing rule of %s: %w", r.Link, err)
 				}

@@ -68,6 +68,13 @@ func (s *Settings) Child(c datapath.Child, d *datapath.Done) error {
 	return s.link(c.Kind, c.Name, append(want, quiet6(has6)...), d)
 }
 
+// PortsOnly lets replies pass the reverse path filter of a host sub-interface whose routes only tagged packets find.
+// With src_valid_mark, they pass even if udev or the administrator sets rp_filter again. The loose mode is for replies
+// without a tag: those to another such container.
+func (s *Settings) PortsOnly(kind, name string, d *datapath.Done) error {
+	return s.link(kind, name, []setting{{name: "ipv4/src_valid_mark", value: "1"}, {name: "ipv4/rp_filter", value: "2"}}, d)
+}
+
 // OVSPort keeps the host from receiving on a port of Open vSwitch: the userspace data path only copies its frames.
 func (s *Settings) OVSPort(v datapath.Veth, d *datapath.Done) error {
 	return s.SendOnly("veth", v.Name, d)

@@ -36,7 +36,7 @@ func WireGuardGo(tb testing.TB, hosts [2]*NS, outside, inside [2]netip.Addr) {
 		ns.Start("wireguard-go", "-f", name)
 		config := wgtypes.Config{PrivateKey: &keys[n], ListenPort: &port, Peers: []wgtypes.PeerConfig{{
 			PublicKey: keys[1-n].PublicKey(), Endpoint: &net.UDPAddr{IP: outside[1-n].AsSlice(), Port: port},
-			AllowedIPs: []net.IPNet{{IP: inside[1-n].AsSlice(), Mask: net.CIDRMask(32, 32)}},
+			AllowedIPs: []net.IPNet{{IP: net.IPv4zero.To4(), Mask: net.CIDRMask(0, 32)}},
 		}}}
 		waittest.For(tb, "wireguard-go takes its configuration", func() error { return client.ConfigureDevice(name, config) })
 		ns.Exec("sh", "-ec", fmt.Sprintf("ip link set %s name wg0; ip addr add %s/24 dev wg0; ip link set wg0 up", name, inside[n]))

@@ -318,6 +318,7 @@ func keepSource(v6 bool) []expr.Any {
 // Keys of the meta expression (Linux 5.6) that golang.org/x/sys/unix lacks, from enum nft_meta_keys
 // in linux/netfilter/nf_tables.h.
 const (
+	metaSecpath expr.MetaKey = 25
 	metaIIFKind expr.MetaKey = 26
 	metaOIFKind expr.MetaKey = 27
 )

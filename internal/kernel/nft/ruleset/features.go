@@ -60,7 +60,7 @@ var featureTable = [featureCount]struct {
 	{featureLAN, "lan", []datapath.Set{
 		datapath.SetAttached, datapath.SetOwn, datapath.SetNear, datapath.SetLANSource, datapath.SetLANEndpoints, datapath.SetHome,
 	}},
-	{featurePortsOnly, "ports_only", []datapath.Set{datapath.SetPortsOnly, datapath.SetPortsOnlyEndpoints, datapath.SetPortsOnlyParents}},
+	{featurePortsOnly, "ports_only", []datapath.Set{datapath.SetPortsOnly, datapath.SetPortsOnlyEndpoints}},
 	{featureGatewayModes, "gateway_modes", []datapath.Set{datapath.SetOpen, datapath.SetRouted, datapath.SetExposed, datapath.SetTrusted}},
 	{featureHostFirewall, "host_firewall", []datapath.Set{datapath.SetHostFirewall}},
 	{featureSNAT, "snat", []datapath.Set{datapath.SetSNAT, datapath.SetReply}},

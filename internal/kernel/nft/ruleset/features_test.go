@@ -98,6 +98,8 @@ func TestSelectedRulesTreatPacketsLikeAllRules(t *testing.T) {
 // expectedDifference reports whether the effect of all rules on a packet does not matter without some feature.
 func expectedDifference(features Features, c ruletest.Case, hook, effect string) bool {
 	switch {
+	case strings.HasPrefix(effect, "meta mark set 0x47000000") && !features.Has(featurePortsOnly):
+		return true // no routing rule reads the tag
 	case strings.Contains(c.Packet, "if=wfw") && !features.Has(featureEncryption):
 		return true // an encrypting link exists only while its feature is in use: see SetEncrypting
 	case strings.Contains(c.Packet, "ifgroup=weft") && !features.Has(featureBridge):

@@ -32,8 +32,11 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		base("raw_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityRaw),
 		// Chain direct sends WireGuard's keepalives past a relay. It runs before connection tracking.
 		base("direct", nftables.ChainTypeRoute, nftables.ChainHookOutput, *nftables.ChainPriorityRaw),
-		// Chain ports_only_output keeps ipvlan containers without host access from the host, before any translation.
-		base("ports_only_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityMangle),
+		// Chain ports_only_route selects the packets that take the routes to LAN containers without host access. It runs
+		// after the reverse path filters of firewalls, which must look up the client without the tag.
+		base("ports_only_route", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPrioritySecurity),
+		// Chain ports_only_output does so for the host's own packets, before any translation.
+		base("ports_only_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest-1),
 		// Chain output translates published ports for clients on this host.
 		base("output", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest),
 		// Chain proxy_replies keeps the proxy's replies out of a VPN through which their requests did not come.
@@ -50,7 +53,7 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		base("postrouting", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, *nftables.ChainPriorityNATSource-1),
 	}
 	// Chain leaving checks the outgoing link of tunnel packets, after the mangle chains of other programs have rerouted
-	// them.
+	// them. It also removes the tags of LAN networks from the mark.
 	cs = append(cs, base("leaving", nftables.ChainTypeFilter, nftables.ChainHookPostrouting, *nftables.ChainPriorityRaw))
 	// Chain wrapped keeps other programs' IPsec policies from applying to encrypted tunnels. It runs after everything
 	// that may reroute a packet.
@@ -91,8 +94,10 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		"host_decides",
 		// Chain from_bridge filters packets from containers.
 		"from_bridge",
-		// Chain from_ports_only drops the connections of LAN containers without host access, unless a router has passed them.
-		"from_ports_only",
+		// Chain to_lan decides who reaches LAN containers through the host.
+		"to_lan",
+		// Chain to_ports_only filters packets to LAN containers without host access.
+		"to_ports_only",
 		// Chain resolve lets containers send only ICMP to the host, apart from queries to their DNS server.
 		"resolve",
 		// Chain stateless handles invalid and untracked packets under egress_allow: only neighbor discovery needs them.

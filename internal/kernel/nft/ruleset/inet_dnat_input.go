@@ -63,9 +63,10 @@ func prerouting() []Rule {
 		// replies. The proxy behind the held port serves them.
 		in("output", isV6Loopback(), verdict(expr.VerdictReturn)),
 		in("output", isV6LinkLocal(), verdict(expr.VerdictReturn)),
-		// Ports are published only at the host's addresses.
-		in("output", toHost(), goTo("publish")),
 	)
+	rs = append(rs, onlyWith(featurePortsOnly, tagFirstPacket())...)
+	// Ports are published only at the host's addresses.
+	rs = append(rs, in("output", toHost(), goTo("publish")))
 	for _, v6 := range families {
 		rs = append(rs,
 			in("publish", family(v6), dnat("published", v6, daddr(v6), l4proto, dport)),

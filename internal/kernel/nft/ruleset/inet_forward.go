@@ -53,7 +53,9 @@ func forward() []Rule {
 			in("forward", family(v6), isIn(att, oif, saddr(v6)), isIn(att, iif, saddr(v6)), goTo("ok")),
 		)
 	}
-	// Everyone else may reach containers on an existing bridge or behind the host sub-interface.
+	// Check packets that leave by a host sub-interface.
+	rs = append(rs, in("to_attached", isIn("own", oif), goTo("to_lan")))
+	// Everyone else may reach containers on an existing bridge.
 	rs = append(rs, in("to_attached", goTo("ok")))
 	// Check packets from a container.
 	rs = append(rs, in("forward", isIn("bridges", iif), goTo("from_bridge")))
@@ -151,6 +153,7 @@ func guard() []Rule {
 	return []Rule{
 		// An instance of weft has accepted the packet.
 		in("guard", allowed(), verdict(expr.VerdictAccept)),
+		guestsPassGuard(),
 		// The host forwards this family for everyone.
 		in("guard", isNotIn("guard", nfproto), verdict(expr.VerdictAccept)),
 		in("guard", isIn("lifted", nfproto), verdict(expr.VerdictAccept)),

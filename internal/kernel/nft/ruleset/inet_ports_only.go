@@ -1,29 +1,57 @@
 package ruleset
 
-import "github.com/google/nftables/expr"
+import (
+	"github.com/google/nftables/expr"
 
-// portsOnly returns the rules for LAN containers without host access to which the host has a route, for published ports.
-// That route would carry the replies to connections that arrive past the host sub-interface.
-func portsOnly() (rs []Rule) {
-	isNew := ctBits(expr.CtKeySTATE, expr.CtStateBitNEW)
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// portsOnly returns the rules for LAN networks with published ports and without host access. The host's routes to their
+// containers are in a table that only packets with PortTag consult. All other packets take the way that they take with
+// Docker's drivers.
+func portsOnly() []Rule {
+	isNew, published := ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), ctBits(expr.CtKeySTATUS, ctStatusDNAT)
+	tag, accept := setTag(datapath.PortTag), verdict(expr.VerdictAccept)
+	rs := []Rule{
+		// Tag the replies, so that reverse path filters find the route to the container.
+		in("raw_prerouting", isIn("ports_only", iif), tag),
+		// Tag them again, because a mangle chain may replace the mark, as that of wg-quick does.
+		in("translated", isIn("ports_only", iif), tag),
+		// Tag the host's own packets before translation, which routes them again.
+		in("ports_only_output", published, isRequest(), hasTag(0), toHost(), tag, accept),
+		// Packets from a link-local address find the containers' routes without a tag.
+		in("forward", isIn("ports_only", oif), goTo("to_ports_only")),
+		// Only the clients of published ports pass.
+		in("to_ports_only", published, isRequest(), goTo("ok")),
+		in("to_ports_only", drop()),
+	}
 	for _, v6 := range families {
-		fromContainer := isIn(suffix("ports_only_endpoints", v6), saddr(v6))
-		withoutShimRoute := isNotIn(suffix("shim_routed", v6), saddr(v6))
-		parents := suffix("ports_only_parents", v6)
+		toContainer := isIn(suffix("ports_only_endpoints", v6), daddr(v6))
 		rs = append(rs,
-			// Check connections of LAN containers without host access, unless the administrator routes them through a shim.
-			in("input", isNew, family(v6), fromContainer, withoutShimRoute, jump("from_ports_only")),
-			// Check their connections through the host too, except frames that a bridge as the parent only switches.
-			in("forward", isNew, family(v6), fromContainer, withoutShimRoute, isNotIn(parents, oif, saddr(v6)), jump("from_ports_only")),
-			// In mode l2, ipvlan passes packets for the host to the parent.
-			in("from_ports_only", family(v6), isIn(parents, iif, saddr(v6)), drop()),
-			// In the modes l3 and l3s, ipvlan sends a container's packets as if they were the host's own.
-			in("ports_only_output", isNew, family(v6), fromContainer, withoutShimRoute, toHost(), drop()),
+			// Tag the packets to a published port.
+			in("ports_only_route", published, isRequest(), family(v6), toContainer, tag, accept),
+			// If the client is such a container too, it came through the router, and so must the replies.
+			in("ports_only_route", hasTag(datapath.PortTag), family(v6), toContainer, setTag(0)),
+			// Tag the host's ICMP errors about replies, such as "fragmentation needed".
+			in("ports_only_output", published, isRequest(), family(v6), toContainer, tag, accept),
+			// A program may bind to the host sub-interface or to its address. Only the proxy may connect there.
+			in("ports_only_output", isNew, isIn("ports_only", oif), lacksTag(datapath.PortTag), family(v6), toContainer, drop()),
+			// A container may reach that address through a shim. It gets no reply.
+			in("ports_only_output", isReply(), isIn("ports_only", oif), family(v6), toContainer, drop()),
 		)
 	}
-	for _, kind := range []string{"macvlan", "macvtap", "ipvlan"} {
-		// The host's other sub-interfaces on the card receive a container's frames directly.
-		rs = append(rs, in("from_ports_only", isKind(metaIIFKind, kind), drop()))
+	// The tag has served routing.
+	return append(rs, in("leaving", hasTag(datapath.PortTag), setTag(0)))
+}
+
+// tagFirstPacket returns the rules that translate the first packet of the host's own connection with PortTag set.
+// Translation routes the packet again, and would drop it if no other route led to the container.
+//
+// Upstream: seen on Linux 7.3.
+func tagFirstPacket() []Rule {
+	return []Rule{
+		in("output", hasTag(0), toHost(), setTag(datapath.PortTag), jump("publish")),
+		// The port is not published.
+		in("output", hasTag(datapath.PortTag), toHost(), setTag(0), verdict(expr.VerdictReturn)),
 	}
-	return rs
 }

@@ -24,15 +24,13 @@ const (
 	SetEncrypting datapath.Set = "encrypting"
 	// SetExempt (Net) has the subnets and addresses of containers while another program has policy routing.
 	SetExempt datapath.Set = "exempt"
-	// SetShimRouted (Net) has the addresses that the administrator routes through a macvlan or ipvlan of the host's own.
-	SetShimRouted datapath.Set = "shim_routed"
 	// SetMDNSFiltered (Link) has the host sub-interfaces whose mDNS responses a chain of netdev weft keeps off the LAN.
 	SetMDNSFiltered datapath.Set = "mdns_filtered"
 )
 
 // Private reports whether only the firewall itself uses a set.
 func Private(set datapath.Set) bool {
-	return slices.Contains([]datapath.Set{SetGuard, SetLifted, SetUplinks, SetEngineBridges, SetEncrypting, SetExempt, SetShimRouted}, set) ||
+	return slices.Contains([]datapath.Set{SetGuard, SetLifted, SetUplinks, SetEngineBridges, SetEncrypting, SetExempt}, set) ||
 		set == SetMDNSFiltered
 }
 
@@ -118,8 +116,6 @@ func setDefs() []Set {
 			Set{Set: datapath.SetReply, v6: v6, Key: []field{fieldLink}},
 			Set{Set: datapath.SetAttached, v6: v6, Key: []field{fieldLink, fieldHost}},
 			Set{Set: datapath.SetPortsOnlyEndpoints, v6: v6, Key: []field{fieldHost}},
-			Set{Set: datapath.SetPortsOnlyParents, v6: v6, Key: []field{fieldLink, fieldHost}},
-			Set{Set: SetShimRouted, v6: v6, Key: []field{fieldSubnet}},
 			Set{Set: datapath.SetMembers, v6: v6, Key: []field{fieldHost, fieldPort}},
 			Set{Set: datapath.SetRelay, v6: v6, Key: []field{fieldHost, fieldPort}, data: []field{fieldTo, fieldToPort}},
 			Set{Set: datapath.SetRelayed, v6: v6, Key: []field{fieldHost, fieldTo, fieldPort}},

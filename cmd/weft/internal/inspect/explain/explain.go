@@ -85,6 +85,7 @@ func Explain(f Facts) Answer {
 		a.Do = f.mtuAdvice(a.Do)
 		a.Steps = append(a.Steps, Step{Where: f.From.Name, Found: fmt.Sprintf("its interface allows packets of %d bytes; %s", f.Full, a.Why), Stops: true})
 	}
+	w.noteAsymmetricPath(&a)
 	f.noteMissingZone(&a)
 	f.noteKeptSource(&a)
 	f.adviseThreadRoutes(&a)

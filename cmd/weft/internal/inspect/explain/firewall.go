@@ -107,9 +107,13 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 		return cause{EgressRefused, from.NetworkName,
 			fmt.Sprintf("network %s leaves only through a container, and this host is closed to it", from.NetworkName),
 			w.connectCommand()}
-	case s.Chain == "from_ports_only" || s.Chain == "ports_only_output":
-		return cause{NoHostAccess, from.NetworkName, fmt.Sprintf("network %s has no host access", from.NetworkName),
-			w.networkAdvice(from.NetworkName, "create the network with -o host_access=true")}
+	case s.Chain == "to_ports_only" || s.Chain == "ports_only_output":
+		name := to.NetworkName
+		if s.Back {
+			name = from.NetworkName
+		}
+		return cause{NoHostAccess, name, fmt.Sprintf("network %s has no host access", name),
+			w.networkAdvice(name, "create the network with -o host_access=true")}
 	case s.Chain == "guard":
 		return cause{Filtered, "weft", "weft switched forwarding on, and forwards only for containers",
 			"weft set FORWARD_GUARD=off if this host is to forward for all"}

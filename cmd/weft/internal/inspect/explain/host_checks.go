@@ -116,7 +116,7 @@ func (w *pathCheck) checkIsolation() {
 		return
 	}
 	s, parent, apart := w.lacksHostAccess()
-	if apart && !w.behindPort {
+	if apart && !w.behindPort && w.Outcome != nettrace.Answered { // a router or a shim may connect them
 		e, _ := s.endpoint()
 		w.block("host", cause{NoHostAccess, e.NetworkName,
 			fmt.Sprintf("Linux passes no traffic between %s and the containers' interfaces on it, and network %s has no host access", parent, e.NetworkName),

@@ -26,12 +26,18 @@ func (w *pathCheck) withHostFirewallRule(at Where, drop nettrace.Seen, c cause) 
 	}
 	for _, n := range w.Networks {
 		hasTarget := slices.ContainsFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Contains(target.Addr()) })
-		if !hasTarget || n.Options[record.OptionHostFirewall] != "true" {
+		link := n.Link
+		switch {
+		case hasTarget && n.Options[record.OptionHostFirewall] == "true":
+			c.why += fmt.Sprintf("; network %s has host_firewall=true", hoststatus.Title(n))
+		case hasTarget && n.Options["host_access"] == "true" && !published:
+			link = record.OwnLink(n.ID)
+			c.why += fmt.Sprintf("; the host's firewall decides which other machines reach network %s through this host", hoststatus.Title(n))
+		default:
 			continue
 		}
-		c.why += fmt.Sprintf("; network %s has host_firewall=true", hoststatus.Title(n))
 		if drop.Rule == 0 && c.culprit != "ufw" { // ufw has commands of its own
-			c.do = w.forwardAcceptCommand(drop, n.Link, target.Port())
+			c.do = w.forwardAcceptCommand(drop, link, target.Port())
 		}
 	}
 	return c

@@ -21,7 +21,7 @@
 //
 // PACKET is "PROTOCOL SOURCE > DESTINATION PROPERTY...", with tcp, udp, icmp, icmp6, arp or llc. Addresses may have a
 // port. packet.go lists the properties. Links whose names start with br are bridges, and those with vrf are VRFs.
-// Those with shim are macvlans, and those with vhost are macvtaps.
+// Those with shim are macvlans, those with vhost macvtaps, and those with wg WireGuard devices.
 //
 // OUTCOME is a list with commas. Its last item is the verdict: accept, drop, a translation, "fwd to N", or "return" if
 // no rule decides. Items before it are the first words of steps that must happen, in this order, such as "goto ok" or

@@ -68,7 +68,7 @@ func parsePacket(text string) packet {
 	for _, link := range []string{"iif", "oif"} {
 		set(link+"name", "ifname", o[link])
 		set(link+"group", "devgroup", o[link+"group"])
-		for prefix, kind := range map[string]string{"br": "bridge", "vrf": "vrf", "shim": "macvlan", "vhost": "macvtap"} {
+		for prefix, kind := range map[string]string{"br": "bridge", "vrf": "vrf", "shim": "macvlan", "vhost": "macvtap", "wg": "wireguard"} {
 			if strings.HasPrefix(o[link], prefix) {
 				set("meta "+link+"kind", "ifname", kind)
 			}
@@ -98,6 +98,7 @@ func parsePacket(text string) packet {
 	set("fib saddr . iif oif", "presence", o["rpf"])
 	set("fib saddr . mark . iif oif", "presence", o["rpf"])
 	set("rt ipsec", "presence", o["ipsec"])
+	set("meta ipsec", "presence", o["ipsec"])
 	set("socket transparent", "byte", o["socket"])
 
 	from, to := endpoint(words[1]), endpoint(words[3])

@@ -44,7 +44,7 @@ func isFlags(typ string) bool { return typ == "ct_state" || typ == "ct_status" |
 
 var metaFields = map[expr.MetaKey]field{
 	expr.MetaKeyIIFNAME: {"iifname", "ifname"}, expr.MetaKeyOIFNAME: {"oifname", "ifname"},
-	26: {"meta iifkind", "ifname"}, 27: {"meta oifkind", "ifname"},
+	25: {"meta ipsec", "presence"}, 26: {"meta iifkind", "ifname"}, 27: {"meta oifkind", "ifname"},
 	expr.MetaKeyIIF: {"iif", "iface_index"}, expr.MetaKeyIIFTYPE: {"meta iiftype", "iface_type"},
 	expr.MetaKeyNFPROTO: {"meta nfproto", "nf_proto"}, expr.MetaKeyPROTOCOL: {"meta protocol", "ether_type"},
 	expr.MetaKeyL4PROTO: {"meta l4proto", "inet_proto"}, expr.MetaKeySKUID: {"meta skuid", "integer"},

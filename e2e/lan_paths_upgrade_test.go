@@ -1,0 +1,96 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/releasetest"
+	"github.com/weftnet/weft/internal/testutil/waittest"
+)
+
+// releaseWithOpenLANPaths is the last release in which -p opened all ports of a LAN network to the host, and host access
+// let every interface past the rules in FORWARD.
+const releaseWithOpenLANPaths = "2f853fcc"
+
+// deviceBehind returns a machine at SUBNET.2 that routes through the host's new link.
+func deviceBehind(t *testing.T, h installHost, link, subnet string, bridged bool) *harness.Machine {
+	t.Helper()
+	m := harness.NewMachine(t, "behind-"+link, "")
+	if bridged {
+		h.Net(t, "ip", "link", "add", link, "up", "type", "bridge")
+		h.Net(t, "ip", "link", "add", "vnet0", "up", "master", link, "type", "veth", "peer", "name", "eth0", "netns", m.PID())
+	} else {
+		h.Net(t, "ip", "link", "add", link, "up", "type", "veth", "peer", "name", "eth0", "netns", m.PID())
+	}
+	h.Net(t, "ip", "addr", "add", subnet+".1/24", "dev", link)
+	m.Net(t, "sh", "-ec", "ip link set eth0 up; ip addr add $0.2/24 dev eth0; ip route add default via $0.1", subnet)
+	return m
+}
+
+// awaitClosed waits until a machine's connections to an address fail.
+func awaitClosed(t *testing.T, m *harness.Machine, to string) {
+	t.Helper()
+	waittest.For(t, to+" is closed to "+m.Name, func() error {
+		out, _ := harness.Output(m.InNet(harness.Suite.Probe, "dial", "tcp", to)) // The output has the error.
+		if !strings.Contains(out, "timeout") && !strings.Contains(out, "unreachable") {
+			return fmt.Errorf("got %q", out)
+		}
+		return nil
+	})
+}
+
+func TestUpgradeClosesPathsToRunningLANContainers(t *testing.T) {
+	t.Parallel()
+	const camera, web = "203.0.113.20", "198.51.100.161"
+	earlier := releasetest.Bundle(t, releaseWithOpenLANPaths)
+	h := newInstallHost(t, nil)
+	device := deviceBehind(t, h, "eth1", "10.5.0", false)
+	guest := deviceBehind(t, h, "virbr0", "10.7.0", true)
+	h.Net(t, "sh", "-ec", `ip link add iot0 up type veth peer name iot1; ip link set iot1 up
+		iptables-nft -P FORWARD DROP; iptables-nft -A FORWARD -i eth1 -j DROP`)
+	h.Must(t, "plugin", "create", harness.PluginName, earlier)
+	h.Must(t, "plugin", "enable", harness.PluginName)
+	h.WeftNetwork(t, "iot", "--subnet", "203.0.113.0/24", "--gateway", "203.0.113.1", "-o", "parent=iot0", "-o", "mode=macvlan")
+	h.WeftNetwork(t, "lan", lan4Args("-o", "mode=macvlan", "-o", "host_access=true")...)
+	h.Run(t, "camera", "--network", "iot", "--ip", camera, "-p", "8554:80", "-p", "8554:80/udp")
+	h.Run(t, "web", "--network", "lan", "--ip", web)
+	wantedPathsWork := func() {
+		t.Helper()
+		h.Sees(t, h.LAN.Client, harness.Host4+":8554", "camera")
+		h.Sees(t, h.Machine, "127.0.0.1:8554", "camera")
+		h.Sees(t, h.Machine, "[::1]:8554", "camera")
+		h.Sees(t, h.Machine, web+":80", "web")
+		h.Sees(t, guest, web+":80", "web")
+	}
+	upgrade := func() {
+		t.Helper()
+		h.Sees(t, h.Machine, camera+":80", "camera")
+		h.Sees(t, device, web+":80", "web")
+		published := harness.StartFlow(t, h.LAN.Client, harness.Host4+":8554")
+		ofGuest := harness.StartFlow(t, guest, web+":80")
+		h.prints(t, "install", "+ weft upgrade")
+		published.CheckNoLoss(t)
+		ofGuest.CheckNoLoss(t)
+		wantedPathsWork()
+		awaitClosed(t, h.Machine, camera+":80")
+		awaitClosed(t, guest, camera+":80")
+		awaitClosed(t, device, web+":80")
+	}
+	upgrade()
+
+	stream := harness.StartStream(t, h.LAN.Client, harness.Host4+":8554")
+	if out, err := runInstalled(h.Engine, "upgrade", earlier); err != nil {
+		t.Fatalf("going back: %v\n%s", err, out)
+	}
+	stream.Finish(t, "going back")
+	wantedPathsWork()
+	t.Logf("after going back:\n%s", h.Net(t, "sh", "-c", "ip rule; ip route show table all proto 119; iptables-nft -S FORWARD"))
+	upgrade()
+
+	h.Net(t, "iptables-nft", "-A", "FORWARD", "-i", "virbr0", "-j", "DROP")
+	awaitClosed(t, guest, web+":80")
+}
