@@ -43,8 +43,14 @@ func newUFWHostWith(t *testing.T, config map[string]any, settings ...string) ufw
 	if err := os.Symlink(harness.Suite.Weft, filepath.Join(h.Dir, "weft")); err != nil {
 		t.Fatal(err)
 	}
-	h.Net(t, "sh", "-ec", `cp -a /etc/ufw "$0"; cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf "$0"`, filepath.Join(h.Dir, "ufw"))
+	h.copyDefaults(t)
 	return h
+}
+
+// copyDefaults gives the host the files of a newly installed ufw.
+func (h ufwHost) copyDefaults(t *testing.T) {
+	t.Helper()
+	h.Net(t, "sh", "-ec", `cp -a /etc/ufw "$0"; cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf "$0"`, filepath.Join(h.Dir, "ufw"))
 }
 
 // ufw runs a script with this machine's ufw in the host's network. ufw writes files, so it gets directories of its own.

@@ -169,9 +169,7 @@ func serveUDP(c net.PacketConn) error {
 		if bytes.Equal(b, []byte(who)) {
 			b = reply(from)
 		}
-		if _, err := c.WriteTo(b, from); err != nil && !errors.Is(err, syscall.ECONNREFUSED) {
-			return err
-		}
+		_, _ = c.WriteTo(b, from) // A client without a route back must not end the server.
 	}
 }
 
