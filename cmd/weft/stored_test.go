@@ -226,6 +226,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"4c402b6/between-bridges"},
 		{"4218aa6/last-groups"},
 		{"f7c106b/lan-changes"},
 		{"e9ad47f/pins"},
