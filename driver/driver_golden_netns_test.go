@@ -189,6 +189,9 @@ func checkGoldenLine(run commandRunner, line string) error {
 		return err
 	case w[0] == "sysctl":
 		name, value, _ := strings.Cut(w[1], "=")
+		if name == "net.ipv6.conf.all.forwarding" {
+			value = "2" // The kernel package turns it on with a value that marks it as weft's.
+		}
 		out, err = run("cat", "/proc/sys/"+strings.ReplaceAll(name, ".", "/"))
 		out, words = "="+out, []string{"=" + value + "\n"}
 	case w[0] == "listen":

@@ -285,7 +285,7 @@ func TestHostAcceptsRouterAdvertisementsWhenForwarding(t *testing.T) {
 	onLAN(w, "lan", "macvlan", lan6Args("-o", "host_access=true")...)
 	w.Run("alpha", "--network", "lan")
 	ready(w)
-	w.Check("", parity.Probe{Name: "the host forwards", Run: setting6("host", "all", "forwarding"), Want: "1"},
+	w.Check("", parity.Probe{Name: "the host forwards", Run: setting6("host", "all", "forwarding"), Want: "2"},
 		parity.Probe{Name: "accept_ra", Run: setting6("host", "lan0", "accept_ra"), Want: "2"})
 	w.Check("with a network: ", learned(advertisedNet)...)
 	w.Check("", parity.Probe{Name: "second advertisement", Run: advertised("host", advertisedNet2), Want: "arrives"})
@@ -293,4 +293,6 @@ func TestHostAcceptsRouterAdvertisementsWhenForwarding(t *testing.T) {
 	w.Check("", parity.Probe{Name: "host to container", Run: parity.Dial("host", "tcp", "alpha6:80"), Want: "alpha sees host"})
 	w.Close()
 	e.CheckClean(t)
+	awaitIPv6Forwarding(t, e, "0")
+	w.Check("after the last container: ", learned(advertisedNet2)...)
 }

@@ -93,7 +93,7 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 	}
 	if len(removed) > 0 {
 		_, err = fmt.Fprintf(p.out, "removed all interfaces and rules of instance %s. "+
-			"IP forwarding stays as it is: see sysctl net.ipv4.ip_forward net.ipv6.conf.all.forwarding\n", name)
+			"To see whether the host still forwards: sysctl net.ipv4.ip_forward net.ipv6.conf.all.forwarding\n", name)
 		return err
 	}
 	others, err := k.Others(ctx)

@@ -45,7 +45,7 @@ type State struct {
 	// NoHook means that no other program drops forwarded packets, so Minus does not report Hook as missing.
 	NoHook bool
 	// Forward4 and Forward6 turn on IP forwarding in the host's namespace. Remove never turns
-	// it off: other programs may rely on it.
+	// it off: all networks share it.
 	Forward4, Forward6 bool
 	// SourceMarks makes reverse path filtering, if the host has any, heed the marks of packets. Remove never turns it
 	// off. Owned reports it only together with Rules.

@@ -151,7 +151,7 @@ func (x *interruption) whole(t *testing.T, n int) {
 	wantState(t, x.k, x.s)
 	want := x.full
 	if x.killed && x.flushed {
-		// Only the table records that weft turned on forwarding. If it is deleted while the
+		// Only the table records that weft turned on IPv4 forwarding. If it is deleted while the
 		// process is dead, the host forwards for everyone.
 		want = unguarded(want)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
@@ -13,74 +14,48 @@ import (
 // ensureForwarding turns on IP forwarding if it is off. A host that did not forward must not become a router for
 // its neighbors, so it first sets the guard: firewall rules that forward only for containers. If forwarding was on
 // already, the administrator wanted it, and there is no guard. A lifted guard is restored.
-func (k *Kernel) ensureForwarding(ctx context.Context, want4, want6 bool, d *datapath.Done) (err error) {
+func (k *Kernel) ensureForwarding(ctx context.Context, want4, want6 bool, d *datapath.Done) error {
 	if !want4 && !want6 {
 		return nil
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if l4, l6 := k.firewall.Families(ruleset.SetLifted); !k.unguarded && (l4 && want4 || l6 && want6) {
-		if err := k.firewall.SetFamilies(ctx, ruleset.SetLifted, l4 && !want4, l6 && !want6); err != nil {
-			return fmt.Errorf("guard forwarding: %w", err)
+	if want4 {
+		if err := k.ensureIPv4ForwardingLocked(ctx, d); err != nil {
+			return err
 		}
 	}
-	turn4, err := k.off(want4, sysctl.Forward4)
-	if err != nil {
-		return err
-	}
-	turn6, err := k.off(want6, sysctl.Forward6)
-	if err != nil {
-		return err
-	}
-	if !turn4 && !turn6 {
-		return nil
-	}
-	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("switch forwarding on: %w", err)
-	}
-	var on4, on6 bool // whether this call has turned forwarding on
-	if !k.unguarded {
-		was4, was6 := k.firewall.Families(ruleset.SetGuard)
-		if err := k.firewall.SetFamilies(ctx, ruleset.SetGuard, was4 || turn4, was6 || turn6); err != nil {
-			return fmt.Errorf("guard forwarding: %w", err)
-		}
-		// On error, remove the guard of each family whose forwarding stayed off.
-		defer func() {
-			if err == nil {
-				return
-			}
-			undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
-			defer cancel()
-			err = errors.Join(err, k.firewall.SetFamilies(undo, ruleset.SetGuard, was4 || turn4 && on4, was6 || turn6 && on6))
-		}()
-	}
-	if turn4 {
-		if _, err := k.sysctl.Set(sysctl.Forward4, "1"); err != nil {
-			return fmt.Errorf("switch IPv4 forwarding on: %w", err)
-		}
-		on4 = true
-		d.Say("sysctl net.ipv4.ip_forward=1")
-	}
-	if turn6 {
-		if err := k.sysctl.KeepRouters(d); err != nil {
-			return fmt.Errorf("switch IPv6 forwarding on: %w", err)
-		}
-		if _, err := k.sysctl.Set(sysctl.Forward6, "1"); err != nil {
-			return fmt.Errorf("switch IPv6 forwarding on: %w", err)
-		}
-		on6 = true
-		d.Say("sysctl net.ipv6.conf.all.forwarding=1")
+	if want6 {
+		return k.ensureIPv6ForwardingLocked(ctx, d)
 	}
 	return nil
 }
 
-// off reports whether a sysctl is wanted but off.
-func (k *Kernel) off(want bool, name string) (bool, error) {
-	if !want {
-		return false, nil
+func (k *Kernel) ensureIPv4ForwardingLocked(ctx context.Context, d *datapath.Done) error {
+	if lifted4, lifted6 := k.firewall.Families(ruleset.SetLifted); lifted4 && !k.unguarded {
+		if err := k.firewall.SetFamilies(ctx, ruleset.SetLifted, false, lifted6); err != nil {
+			return fmt.Errorf("guard forwarding: %w", err)
+		}
 	}
-	on, err := k.sysctl.On(name)
-	return !on && err == nil, err
+	if on, err := k.sysctl.On(sysctl.Forward4); err != nil || on {
+		return err
+	}
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("switch IPv4 forwarding on: %w", err)
+	}
+	was4, was6 := k.firewall.Families(ruleset.SetGuard)
+	if !k.unguarded {
+		if err := k.firewall.SetFamilies(ctx, ruleset.SetGuard, true, was6); err != nil {
+			return fmt.Errorf("guard forwarding: %w", err)
+		}
+	}
+	if _, err := k.sysctl.Set(sysctl.Forward4, "1"); err != nil {
+		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+		defer cancel()
+		return errors.Join(fmt.Errorf("switch IPv4 forwarding on: %w", err), k.firewall.SetFamilies(undo, ruleset.SetGuard, was4, was6))
+	}
+	d.Say("sysctl net.ipv4.ip_forward=1")
+	return nil
 }
 
 // Guarded reports the families in which the host forwards only for containers, because it did not
@@ -91,24 +66,29 @@ func (k *Kernel) Guarded() (v4, v6 bool) {
 	return g4 && !l4, g6 && !l6
 }
 
-// LiftGuard lets the host forward for everyone in the families in which no container needs
-// forwarding any more, and in both if the guard is disabled. So weft does not block a user who
-// makes the host a router. The next container restores the guard. LiftGuard calls needed while no
+// LiftGuard ends the guard where it is no longer due, so that weft does not block a user who makes the host a router.
+// IPv4 forwarding stays on after the last container, for everyone. IPv6 forwarding that weft turned on is turned off
+// then, and stays guarded until it is off or another program takes it over. LiftGuard calls needed while no
 // container's forwarding is being turned on.
 func (k *Kernel) LiftGuard(ctx context.Context, needed func() (v4, v6 bool)) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	g4, g6 := k.firewall.Families(ruleset.SetGuard)
-	l4, l6 := k.firewall.Families(ruleset.SetLifted)
-	if !g4 && !g6 && !l4 && !l6 {
+	needed = sync.OnceValues(needed)
+	return errors.Join(k.liftIPv4GuardLocked(ctx, needed), k.releaseIPv6ForwardingLocked(ctx, needed))
+}
+
+func (k *Kernel) liftIPv4GuardLocked(ctx context.Context, needed func() (v4, v6 bool)) error {
+	guarded, _ := k.firewall.Families(ruleset.SetGuard)
+	lifted4, lifted6 := k.firewall.Families(ruleset.SetLifted)
+	if !guarded && !lifted4 {
 		return nil // most hosts have no guard, so skip the call of needed
 	}
-	n4, n6 := needed()
-	want4, want6 := g4 && (!n4 || k.unguarded), g6 && (!n6 || k.unguarded)
-	if want4 == l4 && want6 == l6 {
+	need, _ := needed()
+	lift := guarded && (!need || k.unguarded)
+	if lift == lifted4 {
 		return nil
 	}
-	if err := k.firewall.SetFamilies(ctx, ruleset.SetLifted, want4, want6); err != nil {
+	if err := k.firewall.SetFamilies(ctx, ruleset.SetLifted, lift, lifted6); err != nil {
 		return fmt.Errorf("lift the forwarding guard: %w", err)
 	}
 	return nil

@@ -79,7 +79,7 @@ type Kernel struct {
 	listening        atomic.Bool   // whether Watch is receiving link notifications
 	moves, movesSeen atomic.Uint64 // the number of link changes reported by Moved: in total, and at the last refreshUplinks
 
-	mu      sync.Mutex // mu is held while forwarding is switched on, or its guard or uplinks change
+	mu      sync.Mutex // mu is held while forwarding is switched on or off, or its guard or uplinks change
 	uplinks []string   // the uplinks that were last written to the firewall
 
 	engineBridgesMu sync.Mutex // engineBridgesMu keeps an older list of links from replacing a newer one

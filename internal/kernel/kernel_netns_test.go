@@ -529,11 +529,12 @@ func TestEnablingForwardingInstallsGuard(t *testing.T) {
 	guards("IPv6 not needed", true, false)
 	ensure(t, k, datapath.State{Forward4: true})
 	guards("an endpoint with IPv4", true, false)
-	host.Exec("nft", "flush", "ruleset") // a lifted guard must stay lifted after the table is rebuilt
+	host.Exec("nft", "flush", "ruleset") // a guard that has ended must not return when the table is rebuilt
 	ensure(t, k, network())
 	guards("rebuilt", true, false)
 	ensure(t, k, datapath.State{Forward6: true})
 	guards("an endpoint with IPv6", true, true)
+	remove(t, k, network())
 	lift(false, false)
 	guards("none needed", false, false)
 }

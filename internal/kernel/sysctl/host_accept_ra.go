@@ -10,15 +10,14 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// KeepRouters lets interfaces that learn their routes from router advertisements continue to do so while weft forwards.
+// keepRouters lets interfaces that learn their routes from router advertisements continue to do so while weft forwards.
 // With accept_ra=1, the kernel ignores advertisements once forwarding is on, and the host loses its IPv6 default route.
 // Interfaces that appear later, such as a card that is plugged in, start with the value in conf/default, except those
 // from other namespaces. weft's links and the engine's bridges have accept_ra=0.
 //
 // Upstream: Linux 6.1.195, 7.2.13: include/net/ipv6.h, ipv6_accept_ra.
-func (s *Settings) KeepRouters(d *datapath.Done) error {
-	dir := "net/ipv6/conf"
-	entries, err := os.ReadDir(filepath.Join(s.root, dir))
+func (s *Settings) keepRouters(d *datapath.Done) error {
+	entries, err := os.ReadDir(filepath.Join(s.root, ipv6Conf))
 	if err != nil {
 		return fmt.Errorf("list interfaces with IPv6: %w", err)
 	}
@@ -27,7 +26,7 @@ func (s *Settings) KeepRouters(d *datapath.Done) error {
 		case "all", "lo":
 			continue
 		}
-		name := filepath.Join(dir, e.Name(), "accept_ra")
+		name := filepath.Join(ipv6Conf, e.Name(), "accept_ra")
 		v, err := s.get(name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // the interface is gone
@@ -37,6 +36,9 @@ func (s *Settings) KeepRouters(d *datapath.Done) error {
 		}
 		if v != "1" {
 			continue
+		}
+		if own, err := s.get(filepath.Join(ipv6Conf, e.Name(), "forwarding")); err == nil && own == "1" {
+			continue // the interface ignores advertisements by its own setting
 		}
 		if _, err := s.Set(name, "2"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -81,7 +81,7 @@ var featureTable = [featureCount]struct {
 	{featureEgressGateway, "egress_gateway", []datapath.Set{datapath.SetDiverted, datapath.SetDivertedNet}},
 	{featureHostVPN, "host_vpn", []datapath.Set{SetExempt}},
 	{featurePriority, "priority", []datapath.Set{datapath.SetPriority}},
-	{featureGuard, "guard", []datapath.Set{SetGuard, SetLifted}},
+	{featureGuard, "guard", []datapath.Set{SetGuard, SetLifted, SetYielding}},
 	// For overlapping networks. The name is hashed with the rules, so another one would rebuild the tables of every host.
 	{featureOverlap, "twins", []datapath.Set{datapath.SetFrameTwins}},
 	{featureSharedSubnets, "shared_subnets", []datapath.Set{datapath.SetSharedSubnets}},

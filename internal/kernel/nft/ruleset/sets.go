@@ -17,6 +17,9 @@ const (
 	SetGuard   datapath.Set = "guard"   // SetGuard (Net 0.0.0.0/0 or ::/0) has the families in which the host forwards only for containers
 	SetLifted  datapath.Set = "lifted"  // SetLifted (Net as in SetGuard) has the families in which the host forwards for everyone despite SetGuard
 	SetUplinks datapath.Set = "uplinks" // SetUplinks (Link) has the bridges of other programs that lead to the LAN
+	// SetYielding (Net as in SetGuard) has the families whose guard ends when another program turns forwarding on. No rule
+	// consults it.
+	SetYielding datapath.Set = "yielding"
 	// SetEngineBridges (Link) has Docker's own bridges, if all their ports are veths.
 	SetEngineBridges datapath.Set = "engine_bridges"
 	// SetEncrypting (Link) has the instance's WireGuard device and XFRM interface. No rule consults it. It keeps the
@@ -31,7 +34,7 @@ const (
 // Private reports whether only the firewall itself uses a set.
 func Private(set datapath.Set) bool {
 	return slices.Contains([]datapath.Set{SetGuard, SetLifted, SetUplinks, SetEngineBridges, SetEncrypting, SetExempt}, set) ||
-		set == SetMDNSFiltered
+		set == SetMDNSFiltered || set == SetYielding
 }
 
 // field is one part of a set's key or data: a field of Element in a certain form.
@@ -98,6 +101,7 @@ func setDefs() []Set {
 		{Set: SetEncrypting, Key: []field{fieldLink}},
 		{Set: SetGuard, Key: []field{fieldFamily}},
 		{Set: SetLifted, Key: []field{fieldFamily}},
+		{Set: SetYielding, Key: []field{fieldFamily}},
 	}
 	for _, v6 := range []bool{false, true} {
 		defs = append(defs,
@@ -197,7 +201,7 @@ func (d Set) Name() string {
 func (d Set) perFamily() bool {
 	switch d.Set {
 	case datapath.SetBridges, datapath.SetPass, datapath.SetInternal, datapath.SetOwn, datapath.SetSwitched, datapath.SetResolver,
-		datapath.SetConfined, datapath.SetTunnels, datapath.SetEncrypted, SetUplinks, SetEncrypting, SetGuard, SetLifted,
+		datapath.SetConfined, datapath.SetTunnels, datapath.SetEncrypted, SetUplinks, SetEncrypting, SetGuard, SetLifted, SetYielding,
 		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, SetMDNSFiltered, datapath.SetPortsOnly:
 		return false
 	case datapath.SetPoliced, datapath.SetHostFirewall, datapath.SetFrameTwins,
@@ -227,7 +231,7 @@ func (d Set) Lookup() Lookup { return Lookup{d.Set, d.v6, d.any, d.Ranged, d.slo
 func LookupOf(e datapath.Element) Lookup {
 	l := Lookup{set: e.Set, ranged: e.More > 0, slot: e.Slot}
 	switch {
-	case e.Set == SetGuard, e.Set == SetLifted: // these sets hold the elements of both IP families
+	case e.Set == SetGuard, e.Set == SetLifted, e.Set == SetYielding: // these sets hold the elements of both IP families
 	case e.Net.IsValid():
 		l.v6 = e.Net.Addr().Is6()
 		l.any = (e.Set == datapath.SetPublished || e.Set == datapath.SetProxied) && e.Net.Bits() == 0 && e.More == 0

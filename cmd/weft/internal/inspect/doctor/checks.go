@@ -14,7 +14,7 @@ var checks = []func(Facts) []health.Finding{
 	checkUnread, checkPlugins, checkDriverRegistration, checkVersions, checkResources, checkStateFiles,
 	checkDamagedPlugins, checkDamagedForwardRules, checkUnfinishedMoves,
 	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkPoliciesByCommand, checkPolicyRules,
-	checkLoopbackPorts, checkForwarding, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
+	checkLoopbackPorts, checkForwarding, checkIPv6Guard, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
 	checkFailedStarts, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
 	checkMissingIPv6Leases, checkCutOffContainers, checkResolvers, checkKernelVersion, checkUnknownPorts,
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,

@@ -227,6 +227,16 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 			h.plugin.Networks[1].Options = map[string]string{"host_access": "true"}
 			h.plugin.Endpoints = []status.Endpoint{{ID: "e1", Network: netB, Addrs: []netip.Prefix{netip.MustParsePrefix("fd00::2/64")}}}
 		}},
+		{"", "", func(h *host) { // weft has turned IPv6 forwarding on
+			h.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding=2")
+			h.plugin.Guard = []string{"ipv6"}
+			h.plugin.Endpoints[0].Addrs = []netip.Prefix{netip.MustParsePrefix("fd00::2/64")}
+		}},
+		{health.ForwardingGuarded, "FORWARD_GUARD=off", func(h *host) {
+			h.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding=1")
+			h.plugin.Guard = []string{"ipv6"}
+		}},
+		{health.ForwardingLeftOn, "forwarding is 2", func(h *host) { h.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding=2") }},
 		{health.RouteMissing, "restart the host's networking", func(h *host) { // taking a link down and up deletes its IPv4 default route
 			h.Exec("sh", "-ec", "ip -6 route add default dev lan0; ip link set lan0 down; ip link set lan0 up; ip -6 route add default dev lan0")
 			awaitUp(h.t, h.NS, "lan0")
@@ -411,6 +421,21 @@ func TestForwardingIsCheckedWhilePluginIsDown(t *testing.T) {
 	}
 	if want := []health.Code{health.PluginDown, health.ForwardClosed, health.ForwardingOff}; !slices.Equal(got, want) {
 		t.Errorf("found %v, want the cause before its consequences: %v", got, want)
+	}
+}
+
+func TestIPv6ForwardingMayBeOffWithoutContainersWhilePluginIsDown(t *testing.T) {
+	t.Parallel()
+	h := newHost(t)
+	h.plugin = Plugin{Error: "no plugin found"}
+	isOff := func(f health.Finding) bool { return f.Code == health.ForwardingOff }
+	h.Exec("sh", "-ec", "sysctl -qw net.ipv6.conf.all.forwarding=0; ip addr add fd07::1/64 dev wfbone nodad")
+	if list := h.findings(); slices.ContainsFunc(list, isOff) {
+		t.Errorf("without a container: found %v", list)
+	}
+	h.Exec("ip", "link", "add", "port", "master", "wfbone", "type", "veth", "peer", "name", "inside")
+	if list := h.findings(); !slices.ContainsFunc(list, isOff) {
+		t.Errorf("with a container: found only %v", list)
 	}
 }
 

@@ -117,8 +117,12 @@ func checkForwarding(f Facts) (list []health.Finding) {
 		}
 	}
 	for _, l := range f.Host.Links {
+		if pluginResponded || !l.Ours || l.Kind != "bridge" { // without a plugin's status, guess from weft's bridges
+			continue
+		}
+		inUse := slices.ContainsFunc(f.Host.Links, func(port hostinfo.Link) bool { return port.Kind == "veth" && port.PortOf == l.Name })
 		for _, a := range l.Addrs {
-			if !pluginResponded && l.Ours && l.Kind == "bridge" { // without a plugin's status, guess from weft's bridges
+			if a.Addr().Is4() || inUse { // IPv6 forwarding ends with the last container
 				need(a.Addr())
 			}
 		}

@@ -58,6 +58,7 @@ func (f Facts) Left(files []string) Document {
 		d.Findings = append(d.Findings, health.LeftBehind.Of("file", "%s", path).Doing("%s", do))
 	}
 	d.Findings = append(d.Findings, checkDamagedForwardRules(f)...)
+	d.Findings = append(d.Findings, checkIPv6Guard(f)...)
 	return d
 }
 

@@ -66,6 +66,8 @@ const (
 	WayOutBypassed    Code = "way-out-bypassed"
 	EngineEgress      Code = "engine-egress"
 	ForwardingOff     Code = "forwarding-off"
+	ForwardingGuarded Code = "forwarding-guarded"
+	ForwardingLeftOn  Code = "forwarding-left-on"
 	RouteMissing      Code = "route-missing"
 	KernelUnfit       Code = "kernel-unfit"
 	KernelLacks       Code = "kernel-lacks"
@@ -494,6 +496,17 @@ var kinds = map[Code]Kind{
 		Severity: Error, Title: "IP forwarding is off", Cuts: true, From: []Code{PluginDown},
 		Follows: "containers reach nothing outside their network, and nobody reaches their published ports",
 		Do:      "wait 30 seconds: if the plugin runs, it switches it on again; look in /etc/sysctl.d for what switches it off",
+	},
+	ForwardingGuarded: {
+		Severity: Note, Title: "weft guards forwarding that it cannot turn off",
+		Follows: "the host routes only for containers while they run, and for everybody after the last one stops",
+		Do: "if the host is a router, type weft set FORWARD_GUARD=off; otherwise reboot, or type " +
+			"sysctl -w net.ipv6.conf.all.forwarding=0, which interrupts the containers' IPv6 for up to 30 seconds",
+	},
+	ForwardingLeftOn: {
+		Severity: Warning, Title: "forwarding that weft turned on has no guard", From: []Code{PluginDown},
+		Follows: "the host routes for everybody, unless its firewall forbids that",
+		Do:      "start the plugin; or, if no container needs IPv6, type sysctl -w net.ipv6.conf.all.forwarding=0",
 	},
 	RouteMissing: {
 		Severity: Note, Title: "this host has no default route",

@@ -38,6 +38,8 @@ type Host struct {
 	Tables []string // the nftables tables of all weft instances, such as "inet weft"
 	// Forward4 and Forward6 are the IP forwarding sysctls.
 	Forward4, Forward6 bool
+	// Forward6ByWeft is set if the sysctl for IPv6 has the value that only weft writes.
+	Forward6ByWeft bool
 	// BridgeFilter is set if packets between the ports of one bridge pass FORWARD too.
 	BridgeFilter bool
 	Lacks        []Feature     // the features that the kernel lacks
@@ -86,6 +88,9 @@ func Read(ctx context.Context, log logrus.FieldLogger, sys string) (h Host, err 
 		*on, err = s.On(name)
 		errs = append(errs, err)
 	}
+	forwarding, err := s.IPv6Forwarding()
+	errs = append(errs, err)
+	h.Forward6ByWeft = forwarding == sysctl.ForwardingForContainers
 	h.TooOldFor = UnmetRequirements()
 	h.Lacks, err = missingFeatures(log)
 	return h, errors.Join(append(errs, err)...)

@@ -109,7 +109,8 @@ func (p *Namespace) View(ctx context.Context, from, to netip.Addr) (v View, err 
 		v.Route = route(h, from, to)
 		v.Forwards = setting("ipv4/ip_forward") == "1"
 		if to.Is6() {
-			v.Forwards = setting("ipv6/conf/all/forwarding") == "1"
+			value := setting("ipv6/conf/all/forwarding") // weft writes 2
+			v.Forwards = value != "" && value != "0"
 		}
 		v.Listeners, err = listeners("/proc/thread-self/net")
 		return err

@@ -218,3 +218,14 @@ func TestChainNamesAreSanitizedForTheShell(t *testing.T) {
 		}
 	}
 }
+
+func TestViewTakesAnyIPv6ForwardingValueButZeroForOn(t *testing.T) {
+	r := newRouted(t)
+	for value, want := range map[string]bool{"0": false, "1": true, "2": true} {
+		r.host.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding="+value)
+		v, err := r.here.View(t.Context(), netip.Addr{}, netip.MustParseAddr("fd00::1"))
+		if err != nil || v.Forwards != want {
+			t.Errorf("with the value %s: forwards %t, %v", value, v.Forwards, err)
+		}
+	}
+}
