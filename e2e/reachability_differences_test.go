@@ -50,8 +50,9 @@ func sourceStaysBetweenBridges(c reachability.Case) (reachability.Want, bool) {
 func hostKeepsGatewayAsSource(c reachability.Case) (reachability.Want, bool) {
 	atOtherGateway := c.From.IsHost() && c.Network.Kind == reachability.Bridge && c.Network != c.Server.Networks[0]
 	translated := c.Published() && c.Server.IsContainerOn(reachability.Bridge) && c.HasFamily(c.Server)
-	want := reachability.Want{Open: true, Source: "host@" + c.Network.Name, OrDocker: true}
-	return want, atOtherGateway && translated
+	repliesFromOtherAddress := c.Proto == "udp" && c.Server.IsOn(c.Network)
+	want := reachability.Want{Open: !repliesFromOtherAddress, Source: "host@" + c.Network.Name, OrDocker: true}
+	return want, atOtherGateway && translated && c.IsWeft(c.Network) && c.IsWeft(c.Server.Networks[0])
 }
 
 func proxyRefusesInternalNetworks(c reachability.Case) (reachability.Want, bool) {

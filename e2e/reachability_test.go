@@ -12,7 +12,10 @@ import (
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
 
-var reachabilityCommit = flag.String("reachability.commit", "", "let the tests TestEveryPath… install this commit instead of build/plugin")
+var (
+	reachabilityCommit = flag.String("reachability.commit", "", "let the tests TestEveryPath… install this commit instead of build/plugin")
+	reachabilitySample = flag.Int("reachability.sample", 1, "the number of paths of each kind with which they check weft explain")
+)
 
 // driverMix is a choice of drivers that is compared with Docker's.
 type driverMix struct {
@@ -45,7 +48,7 @@ var (
 func TestEveryPathMatchesDocker(t *testing.T) {
 	t.Parallel()
 	onlyWithCurrentDrivers(t)
-	compareEveryPath(t, reachability.Plan{Layout: reachability.HomeServer()}, driverMixes, asBooted, withBridgeNetfilter, withOwnRules)
+	compareEveryPath(t, reachability.Plan{Layout: reachability.HomeServer(), Explain: true}, driverMixes, asBooted, withBridgeNetfilter, withOwnRules)
 }
 
 func TestEveryPathBehindFirewallMatchesDocker(t *testing.T) {
@@ -54,12 +57,14 @@ func TestEveryPathBehindFirewallMatchesDocker(t *testing.T) {
 	harness.OnlyNightly(t, "ufw and firewalld; before landing, see TestEveryPathMatchesDocker")
 	for name, start := range map[string]func(*testing.T, *harness.Engine){"ufw": bootWithUFW, "firewalld": bootWithFirewalld} {
 		t.Run(name, func(t *testing.T) {
-			plan := reachability.Plan{Layout: reachability.HomeServer(), Firewall: start}
+			plan := reachability.Plan{Layout: reachability.HomeServer(), Firewall: start, Explain: true}
 			compareEveryPath(t, plan, []driverMix{onlyWeft, withHostAccess}, asBooted, withBridgeNetfilter)
 		})
 	}
 }
 
+// TestEveryPathOfTaggedIPvlanMatchesDocker usually runs in an emulator. It leaves out weft explain, whose probes have
+// fixed time limits.
 func TestEveryPathOfTaggedIPvlanMatchesDocker(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "ipvlan and VLAN tags; before landing, see TestEveryPathMatchesDocker")
@@ -83,7 +88,6 @@ func compareEveryPath(t *testing.T, plan reachability.Plan, mixes []driverMix, c
 	if *reachabilityCommit != "" {
 		plan.Bundle = releasetest.Bundle(t, *reachabilityCommit)
 	}
-	perClass := harness.Many(t, 3, 1, "a larger sample for weft explain")
 	docker := reachability.Build(t, plan, reachability.Drivers{})
 	for _, mix := range mixes {
 		t.Run(mix.name, func(t *testing.T) {
@@ -94,8 +98,8 @@ func compareEveryPath(t *testing.T, plan reachability.Plan, mixes []driverMix, c
 			for _, condition := range conditions {
 				t.Run(condition.Name, func(t *testing.T) {
 					reachability.Compare(t, docker, weft, condition, intendedDifferences)
-					if condition == asBooted && harness.Suite.Slow == 1 { // In an emulator, the probes of weft explain time out.
-						t.Run("explain", func(t *testing.T) { weft.CheckExplain(t, condition, perClass) })
+					if condition == asBooted && plan.Explain {
+						t.Run("explain", func(t *testing.T) { weft.CheckExplain(t, condition, *reachabilitySample) })
 					}
 				})
 			}

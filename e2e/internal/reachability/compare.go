@@ -53,6 +53,8 @@ func Compare(t *testing.T, docker, weft *Site, c Condition, differences []Differ
 		s.apply(t, c)
 		if s.results[c] == nil {
 			s.results[c] = s.sweep(t, paths, sweepTimeout)
+			// A path that the first burst has lost on both sites would look equal.
+			s.retry(t, c, paths, sweepTimeout)
 		}
 	}
 	judgeAll := func() (wrong []mismatch) {
@@ -65,12 +67,11 @@ func Compare(t *testing.T, docker, weft *Site, c Condition, differences []Differ
 		}
 		return wrong
 	}
-	// A reply is proof, but silence may be due to a busy machine. So only closed paths get more time.
 	wrong := judgeAll()
 	for timeout := sweepTimeout; len(wrong) > 0 && timeout <= longestTimeout; {
 		before := len(wrong)
 		for _, s := range sites {
-			maps.Copy(s.results[c], s.sweep(t, s.results[c].closed(evidence(wrong)), timeout))
+			s.retry(t, c, evidence(wrong), timeout)
 		}
 		wrong = judgeAll()
 		if len(wrong) == before {

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -47,7 +46,7 @@ func (s *Site) CheckExplain(t *testing.T, c Condition, perClass int) {
 	for range explainRounds {
 		verdicts = s.explainAll(t, paths)
 		paths = slices.DeleteFunc(paths, agrees)
-		maps.Copy(results, s.sweep(t, results.closed(paths), sweepTimeout))
+		s.retry(t, c, paths, sweepTimeout)
 	}
 	for _, p := range slices.DeleteFunc(paths, agrees) {
 		t.Errorf("%s (%s): %s, but weft explain says: %s %s", p, p.class(), results[p], verdicts[p].Code, verdicts[p].Why)

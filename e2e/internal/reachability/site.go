@@ -32,6 +32,7 @@ type Plan struct {
 	Layout
 	Bundle   string                            // the plugin to install, if not build/plugin
 	Firewall func(*testing.T, *harness.Engine) // runs on the host before Docker starts; may be nil
+	Explain  bool                              // whether the test checks weft explain too
 }
 
 // Site is a running host with its containers and the devices around it.

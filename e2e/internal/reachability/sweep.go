@@ -4,6 +4,7 @@ package reachability
 
 import (
 	"encoding/json"
+	"maps"
 	"net/netip"
 	"os/exec"
 	"slices"
@@ -39,9 +40,11 @@ func (r Result) String() string {
 // Results has the replies of one site. Closed paths are absent.
 type Results map[Path]Result
 
-// closed returns those of the paths that have had no reply.
-func (r Results) closed(paths []Path) []Path {
-	return slices.DeleteFunc(slices.Clone(paths), func(p Path) bool { return r[p].Open() })
+// retry tries again those of the paths that seem closed. A reply is proof, but silence may be due to a busy machine.
+func (s *Site) retry(t *testing.T, c Condition, paths []Path, timeout time.Duration) {
+	t.Helper()
+	closed := slices.DeleteFunc(slices.Clone(paths), func(p Path) bool { return s.results[c][p].Open() })
+	maps.Copy(s.results[c], s.sweep(t, closed, timeout))
 }
 
 // sweep tries all paths at once, with one process for each source.
