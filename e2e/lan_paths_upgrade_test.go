@@ -56,7 +56,7 @@ func TestUpgradeClosesPathsToRunningLANContainers(t *testing.T) {
 	h.Must(t, "plugin", "enable", harness.PluginName)
 	h.WeftNetwork(t, "iot", "--subnet", "203.0.113.0/24", "--gateway", "203.0.113.1", "-o", "parent=iot0", "-o", "mode=macvlan")
 	h.WeftNetwork(t, "lan", lan4Args("-o", "mode=macvlan", "-o", "host_access=true")...)
-	h.Run(t, "camera", "--network", "iot", "--ip", camera, "-p", "8554:80", "-p", "8554:80/udp")
+	h.Run(t, "camera", "--network", "iot", "--ip", camera, "-p", "8554:80", "-p", "8554:53/udp")
 	h.Run(t, "web", "--network", "lan", "--ip", web)
 	wantedPathsWork := func() {
 		t.Helper()
@@ -67,11 +67,10 @@ func TestUpgradeClosesPathsToRunningLANContainers(t *testing.T) {
 		h.Sees(t, guest, web+":80", "web")
 	}
 	upgrade := func() {
-		t.Helper()
 		h.Sees(t, h.Machine, camera+":80", "camera")
 		h.Sees(t, device, web+":80", "web")
 		published := harness.StartFlow(t, h.LAN.Client, harness.Host4+":8554")
-		ofGuest := harness.StartFlow(t, guest, web+":80")
+		ofGuest := harness.StartFlow(t, guest, web+":53")
 		h.prints(t, "install", "+ weft upgrade")
 		published.CheckNoLoss(t)
 		ofGuest.CheckNoLoss(t)
@@ -88,7 +87,6 @@ func TestUpgradeClosesPathsToRunningLANContainers(t *testing.T) {
 	}
 	stream.Finish(t, "going back")
 	wantedPathsWork()
-	t.Logf("after going back:\n%s", h.Net(t, "sh", "-c", "ip rule; ip route show table all proto 119; iptables-nft -S FORWARD"))
 	upgrade()
 
 	h.Net(t, "iptables-nft", "-A", "FORWARD", "-i", "virbr0", "-j", "DROP")
