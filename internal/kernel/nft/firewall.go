@@ -308,6 +308,9 @@ func (f *Firewall) replace(ctx context.Context, set datapath.Set, add []datapath
 			del = append(del, e)
 		}
 	}
+	if f.old && len(del) == 0 && len(f.missingLocked(add)) == 0 {
+		return nil // Renew replaces the tables of another version, together with the elements that the new rules need
+	}
 	_, err := f.applyLocked(ctx, add, del)
 	return err
 }
