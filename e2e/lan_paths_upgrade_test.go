@@ -16,6 +16,15 @@ import (
 // let every interface past the rules in FORWARD.
 const releaseWithOpenLANPaths = "2f853fcc"
 
+// allowRouteMoves allows the log lines of changes from or to such a release, on a host with one LAN container that has
+// published ports and no host access.
+func allowRouteMoves(e *harness.Engine, changes int) {
+	const why = "up to 1.1.0, the route to a LAN container without host access is in the main table"
+	for _, line := range []string{"all links: routing rule", "macvlan wfs", "wfs", "not wanted, removed: rule add", "not wanted, removed: route add"} {
+		e.Allow("restored: "+line, 0, 2*changes, why)
+	}
+}
+
 // deviceBehind returns a machine at SUBNET.2 that routes through the host's new link.
 func deviceBehind(t *testing.T, h installHost, link, subnet string, bridged bool) *harness.Machine {
 	t.Helper()
@@ -58,6 +67,7 @@ func TestUpgradeClosesPathsToRunningLANContainers(t *testing.T) {
 	h.WeftNetwork(t, "lan", lan4Args("-o", "mode=macvlan", "-o", "host_access=true")...)
 	h.Run(t, "camera", "--network", "iot", "--ip", camera, "-p", "8554:80", "-p", "8554:53/udp")
 	h.Run(t, "web", "--network", "lan", "--ip", web)
+	allowRouteMoves(h.Engine, 3)
 	wantedPathsWork := func() {
 		t.Helper()
 		h.Sees(t, h.LAN.Client, harness.Host4+":8554", "camera")

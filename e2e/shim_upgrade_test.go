@@ -43,6 +43,7 @@ func TestUpgradeClosesHostToLANContainerWithoutShimRoute(t *testing.T) {
 	wantDial("unrouted", `"host"`)
 	h.Sees(t, h.LAN.Client, harness.Host4+":8080", "unrouted")
 
+	allowRouteMoves(h.Engine, 4) // two changes, with two containers
 	stream := harness.StartStream(t, h.LAN.Client, harness.Host4+":8080")
 	h.prints(t, "install", "+ weft upgrade")
 	stream.Finish(t, "upgrade")

@@ -79,6 +79,7 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 		}}, change{"a bundle that does not start", first, func() { failsToUpgrade(t, e, `"/weft"`, `"/missing"`, "/missing") }},
 			change{"1.1.0 in a bundle again", "1.1.0", unpack})
 	}
+	allowRouteMoves(e, len(changes))
 	for _, c := range changes {
 		next := c.to
 		flows := map[string]*harness.Streamer{}
