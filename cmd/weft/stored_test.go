@@ -227,6 +227,7 @@ func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
 		{"4c402b6/between-bridges"},
+		{"22188a0/network-names"},
 		{"4218aa6/last-groups"},
 		{"f7c106b/lan-changes"},
 		{"e9ad47f/pins"},
