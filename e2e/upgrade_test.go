@@ -107,6 +107,9 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 			harness.Note("change to %s in %v: %d of %s datagrams to %s lost", next, took.Round(100*time.Millisecond), lost, sent, what)
 		}
 		held.Finish(t, "change to "+next)
+		if forward := e.Net(t, "iptables-nft", "-S", "FORWARD"); strings.Count(forward, "0x10000000 -m comment") != 1 {
+			t.Errorf("change to %s: FORWARD should have weft's rule once:\n%s", next, forward)
+		}
 		dhcp.Has(t, lease)
 		oldAndNew(t, e)
 		was = pluginRecords(t, e)

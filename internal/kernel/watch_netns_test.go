@@ -65,7 +65,7 @@ func watchedNetwork(t *testing.T, before string) (*Kernel, *netnstest.NS) {
 	return k, host
 }
 
-// The removal of weft's rules is reported as damage; other nftables changes are not.
+// A change of weft's rules is reported as damage; other nftables changes are not.
 func TestWatchReportsDeletedFirewallRules(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {
@@ -77,11 +77,12 @@ func TestWatchReportsDeletedFirewallRules(t *testing.T) {
 		{"chain DOCKER flushed", "table ip filter { chain DOCKER { drop; }; }; flush chain ip filter DOCKER", false},
 		{"chain FORWARD flushed", "flush chain ip filter FORWARD", true},
 		{"table filter deleted", "delete table ip filter", true},
+		{"rule added", "add rule inet weft forward accept", true},
 		{"table flushed", "flush table inet weft", true},
 		{"table deleted", "delete table inet weft", true},
 		{"ruleset flushed", "flush ruleset", true},
 	} {
-		if !inSweep(x.name, "another table", "chain FORWARD flushed", "ruleset flushed") {
+		if !inSweep(x.name, "another table", "chain FORWARD flushed", "rule added", "ruleset flushed") {
 			continue
 		}
 		t.Run(x.name, func(t *testing.T) {

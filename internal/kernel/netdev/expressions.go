@@ -66,6 +66,12 @@ func set(to uint32, data ...byte) expr.Any {
 	return &expr.Immediate{Register: register(to), Data: data}
 }
 
+// linkIndex loads an interface index, from a counter that has only this value. nft would save a constant as the link's
+// name, and refuse the whole file at boot, when the link is missing.
+func linkIndex(to uint32, index int) expr.Any {
+	return &expr.Numgen{Register: register(to), Type: unix.NFT_NG_INCREMENTAL, Modulus: 1, Offset: uint32(index)}
+}
+
 // viaMark copies the task register to the packet's mark and back. nft(8) fails an assertion, even in `nft list
 // ruleset`, if the result of a map or a hash is the key of another map. The mark is free: a container's packets arrive
 // without one, and packets to it lose theirs.

@@ -28,7 +28,7 @@ func (s *Returns) HostRedirects() *HostRedirects {
 
 const (
 	// redirectTag starts the comment of each rule. It must change whenever the rules change.
-	redirectTag = "weft host 2 "
+	redirectTag = "weft host 3 "
 	// The name of the host sub-interface follows these prefixes in the names of the sets.
 	containers4, containers6 = "lan4_", "lan6_"
 )
@@ -67,8 +67,7 @@ func (r hostRedirect) create(b *nfBatch, table string) {
 }
 
 func (r hostRedirect) rules() (list ruleList) {
-	index := binary.NativeEndian.AppendUint32(nil, uint32(r.index))
-	toLink := []any{set(0, r.mac[:]...), write(frame, 0, 6, 0), set(0, index...), fwd{0}}
+	toLink := []any{set(0, r.mac[:]...), write(frame, 0, 6, 0), linkIndex(0, r.index), fwd{0}}
 	for _, a := range r.OffLink {
 		family, containers, source := ip, containers4, uint32(12)
 		if a.Is6() {
@@ -213,7 +212,7 @@ func (s *HostRedirects) Prune(ctx context.Context, present func(link string) (bo
 // usableLocked tests once whether the kernel supports the redirects.
 func (s *HostRedirects) usableLocked(until time.Time) bool {
 	const warning = "option host_access: containers reach the host only at its addresses in their subnet; " +
-		"host-gateway and the host's .local name need Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev"
+		"host-gateway and the host's .local name need Linux 6.1.72, 6.6.11 or 6.7 with nft_fwd_netdev and nft_numgen"
 	trial := hostRedirect{HostAccess: datapath.HostAccess{Link: "lo", Parent: "lo", OffLink: []netip.Addr{netip.IPv4Unspecified()}}}
 	return s.probeLocked(until, "host", true, warning, trial.create)
 }

@@ -66,6 +66,8 @@ type Firewall struct {
 	intact bool
 	// old is set if the first tables found were from another version, until they are replaced.
 	old bool
+	// handle identifies the inet table that f has built or found intact; 0 if there was none yet.
+	handle uint64
 	// gen is the nftables generation to which the cached elements correspond; 0 if unknown.
 	gen uint32
 	// rebuilt is set from a rebuild of the tables until Add has reported it.
@@ -193,15 +195,18 @@ func (f *Firewall) Owned(ctx context.Context) ([]datapath.Element, error) {
 		return nil, err
 	}
 	nextDeadline := func() time.Time { return deadline(ctx) }
-	_, err := f.loadBetweenLocked(nextDeadline, func() error {
+	exists, err := f.loadBetweenLocked(nextDeadline, func() error {
 		f.mu.Unlock()
 		f.mu.Lock()
 		return f.resumeLocked(nextDeadline())
 	})
 	if errors.Is(err, errSuperseded) {
 		if err = f.dialLocked(); err == nil {
-			_, err = f.loadLocked(nextDeadline)
+			exists, err = f.loadLocked(nextDeadline)
 		}
+	}
+	if err == nil && exists && !f.intact && f.handle != 0 {
+		err = f.rebuildUnusedLocked(ctx)
 	}
 	if err != nil {
 		f.closeSocketLocked()
@@ -348,6 +353,7 @@ func (f *Firewall) Drop(ctx context.Context) error {
 		f.conn.DelTable(t)
 	}
 	f.have, f.fresh, f.intact = map[datapath.Element]bool{}, nil, false
+	f.handle = 0
 	if err := f.flushLocked(deadline(ctx)); err != nil {
 		f.closeSocketLocked()
 		return fmt.Errorf("remove nft tables %s: %w", f.rs.Name, err)

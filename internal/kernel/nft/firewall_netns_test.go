@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -501,7 +500,7 @@ func TestNftListsFirewallAsIntendedRules(t *testing.T) {
 		"meta mark set meta mark | 0x10000000 accept",
 		"meta nfproto != @guard accept",
 		"meta nfproto @lifted accept",
-		"udp dport @tunnels goto tunnel",
+		"udp dport @tunnels goto to_tunnel",
 		"ip6 saddr . th dport @members6 notrack",
 		"ct state untracked accept",
 		`meta iifkind "bridge" fib saddr . iif oif missing accept`,
@@ -716,29 +715,4 @@ func TestNoOpAddDoesNotHideForeignChanges(t *testing.T) {
 	ns.Exec("nft", `delete element inet weft internal { "wfa" }; add element inet weft internal { "wfc" }`)
 	mustAdd(t, f, c)
 	wantOwned(t, f, []datapath.Element{b, c})
-}
-
-// nft can save the tables, as Debian does at shutdown, and load them again unchanged.
-func TestFirewallSurvivesNftSaveAndRestore(t *testing.T) {
-	// nft 1.0.6 tells the kernel to swap the bytes of the one-byte protocol field. Newer kernels refuse that.
-	const ranges = "table inet t { set s { type inet_proto . inet_service; flags interval; }; chain c { meta l4proto . th dport @s; }; }"
-	if _, err := netnstest.New(t).Output("nft", ranges); err != nil {
-		netnstest.Lacks(t, "byte swaps as this nft asks for them", err)
-	}
-	for name, els := range map[string][]datapath.Element{
-		"ports":    sample(),
-		"policies": append(policySample(), datapath.Element{Set: datapath.SetEncrypted, Port: 4794}, datapath.Element{Set: datapath.SetTunnels, Port: 4793}),
-	} {
-		t.Run(name, func(t *testing.T) {
-			f, ns := newFirewall(t)
-			mustAdd(t, f, els...)
-			list := func() []string { return sortedLines(ns.Exec("nft", "-s", "list", "table", "inet", "weft")) }
-			before, saved := list(), filepath.Join(t.TempDir(), "nftables.conf")
-			ns.Exec("sh", "-ec", "nft list ruleset >"+saved+"; nft flush ruleset; nft -f "+saved)
-			if d := cmp.Diff(before, list()); d != "" {
-				t.Errorf("nft makes something else of it:\n%s", d)
-			}
-			wantOwned(t, f, els)
-		})
-	}
 }

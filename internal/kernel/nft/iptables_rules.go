@@ -48,7 +48,7 @@ func (r acceptRule) argsWithoutMark() []string {
 }
 
 // xtExprs returns the rule as weft writes it, with the xt matches that every version of iptables-nft reads. The comment
-// goes into the rule's user data: nft 1.1 cannot load what it prints for the match of xt_comment.
+// goes into the rule's user data: nft 1.1.3 omits the match of xt_comment, and 1.1.7 cannot load what it prints for it.
 func (r acceptRule) xtExprs() []expr.Any { return r.exprs(xtMark(r.mark()), xtEstablished()) }
 
 // restoredExprs returns the forms that the rule has after a saved firewall was loaded.

@@ -200,6 +200,8 @@ func TestForwardRulesSurviveNftSaveAndRestore(t *testing.T) {
 			}
 			h := NewHook(quiet(), "weft")
 			wantHook(t, h, 0, true)
+			h.SetGuestRule(t.Context(), func() bool { return true })
+			want := append(slices.Clone(intactChain), "-A FORWARD "+strings.Join(h.guests.args(), " "))
 
 			reloadByNft(ns, dir)
 			if loaded := ns.Exec("nft", "list", "ruleset"); strings.Count(loaded, "meta mark & 0x10000000 == 0x10000000") != 4 {
@@ -207,7 +209,7 @@ func TestForwardRulesSurviveNftSaveAndRestore(t *testing.T) {
 			}
 			wantHook(t, h, 0, true)
 			for _, program := range programs {
-				wantForward(t, ns, filepath.Join(dir, program), intactChain)
+				wantForward(t, ns, filepath.Join(dir, program), want)
 			}
 
 			reloadByNft(ns, dir)

@@ -16,9 +16,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// loadLocked reads the tables back and sets have and intact. exists is false if the kernel has neither table. Elements
-// of a damaged table are added to have, so that a rebuild loses none. If only f has changed the tables, it reads
-// nothing: with a thousand networks, that saves thousands of elements every 30 s.
+// loadLocked reads the tables back and sets have and intact. exists is false if the kernel has neither table. Until f
+// has known intact tables, the elements of damaged ones are added to have, so that a rebuild loses none. If only f has
+// changed the tables, it reads nothing: with a thousand networks, that saves thousands of elements every 30 s.
 //
 // It calls nextDeadline before each chain and set. A read takes hundreds of requests, and on a busy host that is slow,
 // although the kernel replies to each.
@@ -60,7 +60,9 @@ func (f *Firewall) loadBetweenLocked(nextDeadline func() time.Time, pause func()
 		f.old = f.old && err != nil
 		return exists, err
 	}
-	maps.Copy(f.have, els)
+	if f.handle == 0 {
+		maps.Copy(f.have, els)
+	}
 	f.noElsewhere.Store(false)
 	f.log.WithField("damage", damage).Debug("nft table is damaged or of another version")
 	return true, nil
@@ -75,7 +77,7 @@ func (f *Firewall) resumeLocked(deadline time.Time) error {
 }
 
 // readLocked reads the tables' elements into fresh, and describes the first damage that it finds. If there is none,
-// it has set usage and installed.
+// it has set usage, installed and handle.
 func (f *Firewall) readLocked(nextDeadline func() time.Time, pause func() error) (exists bool, damage string, err error) {
 	tables, err := f.tablesLocked()
 	if err != nil {
@@ -87,6 +89,13 @@ func (f *Firewall) readLocked(nextDeadline func() time.Time, pause func() error)
 	if !exists {
 		return false, "", nil
 	}
+	handle, err := f.readHandleLocked()
+	if err != nil {
+		return true, "", err
+	}
+	if f.handle != 0 && handle != f.handle {
+		return true, "another program has replaced the table", nil
+	}
 	whole, err := f.elementsLocked(pause)
 	if err != nil {
 		return true, "", err
@@ -97,6 +106,9 @@ func (f *Firewall) readLocked(nextDeadline func() time.Time, pause func() error)
 	// The rules are read last, and without a pause, because they depend on the elements.
 	f.usage = usageOf(f.fresh)
 	f.installed, damage, err = f.checkRulesLocked(f.usage.Features(), nextDeadline)
+	if err == nil && damage == "" {
+		f.handle = handle
+	}
 	return true, damage, err
 }
 

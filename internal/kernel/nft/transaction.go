@@ -99,6 +99,7 @@ func (f *Firewall) transactLocked(deadline time.Time, add, del []datapath.Elemen
 		if err := f.rebuildLocked(deadline, want, usage.Features()); err != nil {
 			return err
 		}
+		f.noteHandleLocked()
 		f.usage, f.installed = usage, usage.Features()
 		f.have, f.fresh, f.intact, f.rebuilt, f.gen = want, nil, true, true, 0
 		if f.restored != nil && !f.old { // an upgrade does not interrupt connections

@@ -2,21 +2,24 @@ package nft
 
 import (
 	"context"
+	"slices"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
 )
 
 // Renew replaces tables of another version, in one transaction. The new tables get the elements in the argument need.
-// They keep the old elements, except for the policy elements that those in need replace. Renew does nothing to
-// tables of this version. It must precede any other change.
+// They keep the old elements, except for those that conflict with need. From tables of this version, Renew only
+// deletes overlapping intervals, which a saved firewall may have brought back. It must precede any other change.
 func (f *Firewall) Renew(ctx context.Context, need []datapath.Element) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	overlapped := f.overlappedLocked(need)
 	if !f.old || f.intact {
-		return nil
+		_, err := f.applyLocked(ctx, nil, overlapped)
+		return err
 	}
-	replaced := append(f.replacedZonesLocked(need), f.replacedValuesLocked(need)...)
+	replaced := slices.Concat(overlapped, f.replacedZonesLocked(need), f.replacedValuesLocked(need))
 	if _, err := f.applyLocked(ctx, need, replaced); err != nil {
 		return err
 	}
@@ -28,12 +31,12 @@ func (f *Firewall) Renew(ctx context.Context, need []datapath.Element) error {
 	return nil
 }
 
-// replacedValuesLocked returns the existing policy elements, other than zones, to which need gives another class or
-// verdict. For example, release 1.0.0 gives a container with former groups the class of those without groups.
+// replacedValuesLocked returns the existing elements, other than zones, to which need gives another value.
+// For example, release 1.0.0 gives a container with former groups the class of those without groups.
 func (f *Firewall) replacedValuesLocked(need []datapath.Element) (replaced []datapath.Element) {
 	byKey := map[datapath.Element]datapath.Element{}
 	for _, e := range need {
-		if _, isZone := zoneSets[e.Set]; e.Policed() && !isZone {
+		if _, isZone := zoneSets[e.Set]; !isZone {
 			byKey[e.Key()] = e
 		}
 	}

@@ -18,7 +18,8 @@ const (
 )
 
 // Watch calls damaged when another program removed rules of weft's tables, or rules of the FORWARD
-// chains, which may include weft's. It calls extended when the FORWARD chain of an IP family got a
+// chains, which may include weft's, or added rules to weft's tables.
+// It calls extended when the FORWARD chain of an IP family got a
 // rule or a policy. It runs until ctx ends. There are no notifications for iptables-legacy.
 func (f *Firewall) Watch(ctx context.Context, damaged func(), extended func(v6 bool)) error {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{NetNS: f.ns.fd()})
@@ -45,6 +46,7 @@ func (f *Firewall) Watch(ctx context.Context, damaged func(), extended func(v6 b
 		}
 		for _, m := range msgs {
 			lost = lost || deletesRules(m, f.rs.Name) && !f.changesFeatures(m)
+			lost = lost || addsRule(m, f.rs.Name) && !f.sent(m)
 			if extendsForward(m) {
 				extended(m.Data[0] == unix.NFPROTO_IPV6)
 			}
@@ -59,8 +61,22 @@ func (f *Firewall) Watch(ctx context.Context, damaged func(), extended func(v6 b
 // came into use or fell out of it. That needs no repair. A rebuild also deletes the tables, which still counts.
 func (f *Firewall) changesFeatures(m netlink.Message) bool {
 	kind := int(m.Header.Type & 0xff)
-	own := m.Header.PID != 0 && m.Header.PID == f.portID.Load()
-	return own && (kind == unix.NFT_MSG_DELRULE || kind == unix.NFT_MSG_DELCHAIN)
+	return f.sent(m) && (kind == unix.NFT_MSG_DELRULE || kind == unix.NFT_MSG_DELCHAIN)
+}
+
+// sent reports whether a notification is about a change that f has made.
+func (f *Firewall) sent(m netlink.Message) bool {
+	return m.Header.PID != 0 && m.Header.PID == f.portID.Load()
+}
+
+// addsRule reports whether a change adds a rule to weft's inet or bridge table. A saved firewall without "flush ruleset"
+// does so, and deletes nothing.
+func addsRule(m netlink.Message, table string) bool {
+	if m.Header.Type != unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWRULE || len(m.Data) < 4 {
+		return false
+	}
+	changedTable, _, err := tableAndChain(m)
+	return err == nil && changedTable == table && (m.Data[0] == unix.NFPROTO_INET || m.Data[0] == unix.NFPROTO_BRIDGE)
 }
 
 // portIDOf returns the port ID of a netlink socket, or 0 if it is unknown.

@@ -16,20 +16,22 @@ const (
 	Installed = "installed"
 	// Oldest is Debian 11. It has iptables 1.8.7, like Ubuntu 22.04.
 	Oldest = "bullseye"
+	// Stable is Debian 13. Unlike that of Debian 12, its nft loads weft's tables on newer kernels too.
+	Stable = "trixie"
 )
 
 // Releases lists the arguments of [Programs].
-var Releases = []string{Installed, Oldest, "bookworm", "trixie", "sid"}
+var Releases = []string{Installed, Oldest, "bookworm", Stable, "sid"}
 
-// Programs returns the directory with a release's nft, iptables-nft, ip6tables-legacy-save and so on. It leaves Oldest to
-// make test-all, and the later releases to make nightly. It may download them, so call it before entering a network
-// namespace.
+// Programs returns the directory with a release's nft, iptables-nft, ip6tables-legacy-save and so on. It leaves Oldest
+// and Stable to make test-all, and the others to make nightly. It may download them, so call it before entering a
+// network namespace.
 func Programs(tb testing.TB, release string) (dir string) {
 	tb.Helper()
 	switch release {
 	case Installed:
 		return filepath.Dir(netnstest.Program(tb, "iptables-nft"))
-	case Oldest:
+	case Oldest, Stable:
 		tiertest.OnlyAll(tb, "needs the iptables of Debian "+release)
 	default:
 		tiertest.OnlyNightly(tb, "needs the iptables of Debian "+release)

@@ -71,8 +71,8 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		"loopback",
 		// Chain to_loopback checks packets to 127.0.0.0/8 after translation.
 		"to_loopback",
-		// Chain tunnel exempts the tunnel packets of members from connection tracking.
-		"tunnel",
+		// Chain to_tunnel exempts the tunnel packets of members from connection tracking.
+		"to_tunnel",
 		// Chain stranger drops tunnel packets of unknown hosts that are for this host or for a member.
 		"stranger",
 		// Chain publish translates a published port to its container. A port that is published on one address wins over

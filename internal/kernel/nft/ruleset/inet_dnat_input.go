@@ -14,7 +14,7 @@ func prerouting() []Rule {
 		// both hosts, inside and outside the tunnel.
 		in("raw_prerouting", isIn("switched", iif), untracked(), verdict(expr.VerdictAccept)),
 		// Check packets to the UDP port of a tunnel.
-		in("raw_prerouting", isByte(l4proto, unix.IPPROTO_UDP), isIn("tunnels", dport), goTo("tunnel")),
+		in("raw_prerouting", isByte(l4proto, unix.IPPROTO_UDP), isIn("tunnels", dport), goTo("to_tunnel")),
 		// The host does not communicate on a bridge that only switches, and drops packets
 		// from it.
 		in("input", isIn("switched", iif), drop()),

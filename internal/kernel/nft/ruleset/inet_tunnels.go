@@ -18,7 +18,7 @@ import (
 func fromMembers() []Rule {
 	rs := []Rule{
 		// If a container forges a member's address, the packet stays tracked, so that the chain "stranger" drops it.
-		in("tunnel", isBridge(metaIIFKind), failsReversePath(), verdict(expr.VerdictAccept)),
+		in("to_tunnel", isBridge(metaIIFKind), failsReversePath(), verdict(expr.VerdictAccept)),
 		// If the host has an address in a network, its users may send traffic into that network, but no packets to the
 		// tunnel port itself: see isUser.
 		in("leaving", isIn("bridges", oif), isUser(), setAcceptMark()),
@@ -27,7 +27,7 @@ func fromMembers() []Rule {
 		members := suffix("members", v6)
 		rs = append(rs,
 			// Exempt tunnel packets from cluster members from connection tracking.
-			in("tunnel", family(v6), isIn(members, saddr(v6), dport), untracked()),
+			in("to_tunnel", family(v6), isIn(members, saddr(v6), dport), untracked()),
 			// Only root and the tunnel device may send to a member's tunnel port.
 			in("raw_output", isByte(l4proto, unix.IPPROTO_UDP), isUser(), family(v6), isIn(members, daddr(v6), dport), drop()),
 			in("raw_output", isByte(l4proto, unix.IPPROTO_UDP), family(v6), isIn(members, daddr(v6), dport), untracked()),

@@ -127,6 +127,9 @@ func (m *machine) eval(e any) string {
 	case *expr.Immediate:
 		return m.store(e.Register, e.Data)
 	case *expr.Numgen:
+		if e.Modulus == 1 {
+			return m.store(e.Register, binary.NativeEndian.AppendUint32(nil, e.Offset))
+		}
 		return m.store(e.Register, random(e.Modulus))
 	case *expr.Hash:
 		return m.store(e.DestRegister, random(e.Modulus))

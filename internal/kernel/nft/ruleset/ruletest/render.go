@@ -202,6 +202,10 @@ func (t Table) render(r Rule) string {
 		case *expr.Immediate:
 			p.regs[e.Register] = symbol{field: field{typ: "raw"}, constant: e.Data}
 		case *expr.Numgen:
+			if e.Type == unix.NFT_NG_INCREMENTAL && e.Modulus == 1 {
+				p.regs[e.Register] = symbol{field: field{fmt.Sprint("numgen inc mod 1 offset ", e.Offset), "iface_index"}}
+				break
+			}
 			require(e.Type == unix.NFT_NG_RANDOM && e.Offset == 0, "numgen", e)
 			p.regs[e.Register] = symbol{field: field{fmt.Sprint("numgen random mod ", e.Modulus), "integer"}}
 		case *expr.Hash:
