@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/savedrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
@@ -76,8 +77,8 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 	}
 	defer k.Close()
 	removed, err := k.Uninstall(ctx)
+	in, _ := datapath.InstanceOf(name) // the caller has already validated the instance name
 	if err == nil {
-		in, _ := datapath.InstanceOf(name) // the caller has already validated the instance name
 		var files []string
 		files, err = hostdns.Host{Root: p.root, Instance: in}.Remove(ctx)
 		removed = append(removed, files...)
@@ -87,6 +88,12 @@ func (p program) uninstallInstance(ctx context.Context, name string) error {
 	}
 	if err != nil {
 		return err
+	}
+	for _, file := range savedrules.Find(p.root) {
+		if file.Has(in.Table) {
+			_, _ = fmt.Fprintf(p.err, "warning: %s has rules of weft's, which return at boot or keep the file from loading; as root, type: %s\n",
+				file.Path, file.Remedy())
+		}
 	}
 	for _, path := range doctor.DamagedFirewallFiles(p.root) {
 		_, _ = fmt.Fprintf(p.err, "warning: %s has a damaged rule of weft's, which lets the host forward everything; save the firewall again\n", path)

@@ -12,7 +12,7 @@ import (
 // checks lists all checks. Each covers one subject.
 var checks = []func(Facts) []health.Finding{
 	checkUnread, checkPlugins, checkDriverRegistration, checkVersions, checkResources, checkStateFiles,
-	checkDamagedPlugins, checkDamagedForwardRules, checkUnfinishedMoves,
+	checkDamagedPlugins, checkDamagedForwardRules, checkSavedRulesets, checkUnfinishedMoves,
 	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkPoliciesByCommand, checkPolicyRules,
 	checkLoopbackPorts, checkForwarding, checkIPv6Guard, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
 	checkFailedStarts, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,

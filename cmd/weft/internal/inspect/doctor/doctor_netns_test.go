@@ -215,6 +215,15 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 		{"", "", func(h *host) { // healthy: the saved rule is intact, and the damaged one is commented out
 			h.write("etc/iptables/rules.v4", h.Exec("iptables-nft-save")+"# -A FORWARD -m comment --comment weft -j ACCEPT\n")
 		}},
+		{health.FirewallSaved, " && nft -c -f /etc/nftables.conf", func(h *host) {
+			h.write("etc/nftables.conf", "table netdev weft {\n chain c { fwd to wfbone; }\n}\n") // the link exists now, but not at boot
+		}},
+		{"", "", func(h *host) { // healthy: the saved chain is on a card
+			h.write("etc/nftables.conf", "table netdev weft {\n chain c { type filter hook ingress device \"lan0\" priority 0; }\n}\n")
+		}},
+		{health.ForwardOpen, " && nft -c -f /etc/nftables.conf", func(h *host) {
+			h.write("etc/nftables.conf", "table ip filter {\n chain FORWARD {\n  counter packets 0 bytes 0 accept comment \"weft\"\n }\n}\n")
+		}},
 		{health.ForwardWasOpen, "save the firewall again", func(h *host) { h.plugin.ReplacedForwardRules = []string{"iptables-nft"} }},
 		{health.FirewallFlushes, "/etc/nftables.conf: ", func(h *host) {
 			h.write("etc/systemd/system/sysinit.target.wants/nftables.service", "")

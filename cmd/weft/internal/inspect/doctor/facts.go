@@ -69,6 +69,8 @@ type Facts struct {
 	LinkClients map[string]string
 	// DamagedFirewalls lists the files of iptables-save that have a rule of weft's without its mark match.
 	DamagedFirewalls []string
+	// savedRulesets lists the files of nft that have rules of weft's.
+	savedRulesets []savedRuleset
 	// Flushers lists the firewall configuration files that flush the whole ruleset on reload.
 	Flushers []string
 	Unread   []string // what could not be read, and why
@@ -140,6 +142,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	f.HostName, err = os.Hostname()
 	f.NoteUnread(err)
 	f.DamagedFirewalls = DamagedFirewallFiles(root)
+	f.readSavedRulesets(ctx, root)
 	f.Flushers = flushingConfigs(root)
 	f.readNetworkManagers(root)
 	f.Mounts = f.mounts(root)

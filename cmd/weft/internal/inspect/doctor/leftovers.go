@@ -57,6 +57,9 @@ func (f Facts) Left(files []string) Document {
 		}
 		d.Findings = append(d.Findings, health.LeftBehind.Of("file", "%s", path).Doing("%s", do))
 	}
+	for _, file := range f.savedRulesets {
+		d.Findings = append(d.Findings, health.LeftBehind.Of("saved firewall", "%s", file.Path).Doing("%s", file.Remedy()))
+	}
 	d.Findings = append(d.Findings, checkDamagedForwardRules(f)...)
 	d.Findings = append(d.Findings, checkIPv6Guard(f)...)
 	return d

@@ -55,6 +55,7 @@ const (
 	ForwardWasOpen    Code = "forward-was-open"
 	FirewallCloses    Code = "firewall-closes"
 	FirewallFlushes   Code = "firewall-flushes"
+	FirewallSaved     Code = "firewall-saved"
 	LinksManaged      Code = "links-managed"
 	ForeignAddress    Code = "foreign-address"
 	UFWBypassed       Code = "ufw-bypassed"
@@ -451,6 +452,11 @@ var kinds = map[Code]Kind{
 		Severity: Note, Title: "a reload of the firewall removes weft's rules too",
 		Follows: "a running plugin restores them within a second; a stopped one leaves networks open to each other",
 		Do:      "reload the firewall only while the plugin runs",
+	},
+	FirewallSaved: {
+		Severity: Warning, Title: "a saved firewall has rules of weft's that cannot load at boot",
+		Follows: "nft refuses the whole file, and the host starts without your rules",
+		Do:      "delete weft's rules from the file: docs/firewall.md, Saving the firewall",
 	},
 	LinksManaged: {
 		Severity: Warning, Title: "a network manager configures weft's interfaces",
