@@ -13,6 +13,7 @@ import (
 // intendedDifferences has all paths on which weft may differ from Docker's drivers.
 var intendedDifferences = []reachability.Difference{
 	{Row: "published port, used from another network", Want: sourceStaysBetweenBridges},
+	{Row: "published port, used from the server's own network, behind ufw", Want: hairpinNeedsNoInputRule},
 	{Row: "published port, used by the host at the gateway of another network", Want: hostKeepsGatewayAsSource},
 	{Row: "published port of a container without IPv6, used by IPv6 from an internal network", Want: proxyRefusesInternalNetworks},
 	{Row: "from a container to another program's bridge, such as `virbr0`", Want: forwardChainDecidesAboutOtherBridges},
@@ -35,24 +36,29 @@ func TestIntendedDifferencesAreRowsOfParityPage(t *testing.T) {
 	}
 }
 
+// translatedToWeftBridge reports whether weft's DNAT, and not its proxy, leads to a container on a bridge.
+func translatedToWeftBridge(c reachability.Case) bool {
+	onWeftBridge := c.Server.IsContainerOn(reachability.Bridge) && c.IsWeft(c.Server.Networks[0])
+	return c.Published() && !c.LoopbackOnly() && onWeftBridge && c.HasFamily(c.Server)
+}
+
 func sourceStaysBetweenBridges(c reachability.Case) (reachability.Want, bool) {
-	client, server := c.From.Networks[0], c.Server.Networks[0]
-	betweenBridges := c.From.IsContainerOn(reachability.Bridge) && c.Server.IsContainerOn(reachability.Bridge)
-	if c.From.IsOn(c.Network) {
-		client = c.Network // A container on two networks reaches each gateway directly.
-	}
-	translated := c.Published() && c.IsWeft(client) && c.IsWeft(server) && c.HasFamily(c.Server)
+	client := c.SourceNetwork()
+	fromWeft := c.From.IsContainerOn(reachability.Bridge) && c.IsWeft(client)
 	masqueraded := c.Masquerade || c.Server.IsOn(client)
 	want := reachability.Want{Open: c.Docker[c.Path].Open(), Source: c.From.Name + "@" + client.Name}
-	return want, betweenBridges && translated && !masqueraded
+	return want, fromWeft && translatedToWeftBridge(c) && !masqueraded
+}
+
+func hairpinNeedsNoInputRule(c reachability.Case) (reachability.Want, bool) {
+	own := c.Server.Networks[0]
+	return reachability.Want{Open: true, Source: "host@" + own.Name}, c.From.Container && c.SourceNetwork() == own && translatedToWeftBridge(c)
 }
 
 func hostKeepsGatewayAsSource(c reachability.Case) (reachability.Want, bool) {
 	atOtherGateway := c.From.IsHost() && c.Network.Kind == reachability.Bridge && c.Network != c.Server.Networks[0]
-	translated := c.Published() && c.Server.IsContainerOn(reachability.Bridge) && c.HasFamily(c.Server)
-	repliesFromOtherAddress := c.Proto == "udp" && c.Server.IsOn(c.Network)
-	want := reachability.Want{Open: !repliesFromOtherAddress, Source: "host@" + c.Network.Name, OrDocker: true}
-	return want, atOtherGateway && translated && c.IsWeft(c.Network) && c.IsWeft(c.Server.Networks[0])
+	want := reachability.Want{Open: true, Source: "host@" + c.Network.Name, OrClosed: c.Server.IsOn(c.Network)}
+	return want, atOtherGateway && c.IsWeft(c.Network) && translatedToWeftBridge(c)
 }
 
 func proxyRefusesInternalNetworks(c reachability.Case) (reachability.Want, bool) {
@@ -90,10 +96,12 @@ func hostAccessLeadsToHost(c reachability.Case) (reachability.Want, bool) {
 	return want, c.HasHostAccess(c.From) && c.To.IsHost()
 }
 
-// lanContainersPublishPorts wants a port to be open for whoever reaches one of Docker's bridge at the same address.
+// lanContainersPublishPorts wants a port to be open for the bridges, and for whoever reaches a port of Docker's bridge
+// at the same address.
 func lanContainersPublishPorts(c reachability.Case) (reachability.Want, bool) {
 	bound := !c.LoopbackOnly() || c.Network.Kind == reachability.Loopback
-	return reachability.Want{Open: bound && c.Docker[c.ToBridgePort()].Open()}, publishedOnWeftLAN(c)
+	fromBridge := c.From.IsContainerOn(reachability.Bridge) && c.HasFamily(c.From)
+	return reachability.Want{Open: bound && (fromBridge || c.Docker[c.ToBridgePort()].Open())}, publishedOnWeftLAN(c)
 }
 
 func publishedOnWeftLAN(c reachability.Case) bool {

@@ -126,6 +126,10 @@ func bootWithFirewalld(t *testing.T, e *harness.Engine) {
 	if err := os.Symlink(h.bus(), e.File("run/dbus/system_bus_socket")); err != nil {
 		t.Fatal(err)
 	}
-	h.firewallCmd(t, "--add-port=80/tcp", "--add-port=80/udp")
-	h.firewallCmd(t, "--zone=trusted", "--add-interface=wfb+", "--add-interface="+reachability.NamedBridge)
+	h.firewallCmd(t, "--permanent", "--add-port=80/tcp", "--add-port=80/udp")
+	// The named bridge gets a wildcard, so that Docker can put its bridge of that name into its own zone.
+	for _, link := range []string{"wfb+", "blog+", "virbr0"} {
+		h.firewallCmd(t, "--permanent", "--zone=trusted", "--add-interface="+link)
+	}
+	h.firewallCmd(t, "--reload")
 }

@@ -27,6 +27,7 @@ type Want struct {
 	Open     bool   // The path's server replies.
 	Source   string // It sees this source; "" stands for any.
 	OrDocker bool   // Docker's result is right too.
+	OrClosed bool   // No reply is right too.
 }
 
 // Difference is an intended difference from Docker's drivers.
@@ -92,7 +93,7 @@ func judge(c Case, got Result, differences []Difference) (row string, ok bool) {
 		switch {
 		case !applies:
 			continue
-		case want.OrDocker && same:
+		case want.OrDocker && same, want.OrClosed && !got.Open():
 			return d.Row, true
 		case !want.Open:
 			return d.Row, !got.Open()

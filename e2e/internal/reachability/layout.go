@@ -40,7 +40,7 @@ var (
 	docker0  = newNetwork("bridge", Bridge, "docker0", "10.200.0.0/24") // It is always Docker's.
 	app      = newNetwork("app", Bridge, "", "10.201.0.0/24", "fd00:201::/64")
 	proxy    = newNetwork("proxy", Bridge, "", "10.202.0.0/24", "fd00:202::/64")
-	named    = newNetwork("named", Bridge, NamedBridge, "10.203.0.0/24")
+	named    = newNetwork("named", Bridge, "blog0", "10.203.0.0/24")
 	inner    = newNetwork("inner", Internal, "", "10.204.0.0/24", "fd00:204::/64")
 	lan      = newNetwork("lan", LAN, "lan0", "198.51.100.0/24", "2001:db8:1::/64")
 	vlan     = newNetwork("vlan", LAN, "iot0", "192.0.2.0/24", "2001:db8:30::/64") // The host has no address there.
@@ -48,9 +48,6 @@ var (
 	vms      = newNetwork("vms", VMBridge, "virbr0", "203.0.113.128/25", "2001:db8:3::/64")
 	loopback = newNetwork("lo", Loopback, "lo", "127.0.0.0/8", "::/127")
 )
-
-// NamedBridge is the one bridge whose name the user has chosen.
-const NamedBridge = "blog0"
 
 // Every node serves both ports, by TCP and UDP. Containers publish only the first.
 const (

@@ -26,6 +26,14 @@ func (p Path) LoopbackOnly() bool { return p.Target.Port() == p.Server.LoopbackP
 // HasFamily reports whether a node has an address of the target's IP family.
 func (p Path) HasFamily(n *Node) bool { return p.Target.Addr().Is4() || len(n.Networks[0].Subnets) > 1 }
 
+// SourceNetwork returns the network through which a container sends to the target.
+func (p Path) SourceNetwork() *Network {
+	if p.From.IsOn(p.Network) {
+		return p.Network
+	}
+	return p.From.Networks[0]
+}
+
 // ToBridgePort returns the path to the same address of the host, but to a port that a container on a bridge publishes.
 func (p Path) ToBridgePort() Path {
 	p.Server = front
