@@ -32,10 +32,10 @@ func (f *Facts) readSavedRulesets(ctx context.Context, root string) {
 // checkSavedRulesets reports the saved rulesets that weft's rules break.
 func checkSavedRulesets(f Facts) (list []health.Finding) {
 	for _, file := range f.savedRulesets {
-		switch {
-		case file.bootError != "":
+		if file.bootError != "" {
 			list = append(list, health.FirewallSaved.Of(file.Path, "nft: %s", file.bootError).Doing("%s", file.Remedy()))
-		case file.ForwardsEverything():
+		}
+		if file.ForwardsEverything() {
 			finding := health.ForwardOpen.Of(file.Path, "the rule returns whenever this file is loaded; %s", f.forwardingUsers())
 			list = append(list, finding.Doing("%s", file.Remedy()))
 		}

@@ -27,8 +27,9 @@ var (
 	// forwardRule matches weft's rules in iptables' FORWARD, for sed -E too. nft omits or misplaces the comment of
 	// those that release 1.1.0 wrote.
 	forwardRule = regexp.MustCompile(`accept comment "(weft|weft_\w+)"|^\s*mark and 0x10000000 == .*accept`)
-	// bareAccept matches what nft 1.0.6 prints for these rules if iptables' extensions are not installed.
-	bareAccept = regexp.MustCompile(`^\s*counter( packets \d+ bytes \d+)? accept `)
+	// bareAccept matches what nft 1.0.6 prints for these rules if iptables' extensions are not installed. Those of
+	// release 1.1.0 lose their comment too.
+	bareAccept = regexp.MustCompile(`^\s*counter( packets \d+ bytes \d+)? accept\s*($|#|;|comment "weft(_\w+)?")`)
 	// stringOrComment matches the parts of a line in which braces do not count.
 	stringOrComment = regexp.MustCompile(`"[^"]*"|#.*`)
 )
@@ -41,6 +42,8 @@ type File struct {
 	instances []string // the table names of the instances to which both belong
 	// reformatted is set if sed would miss the start or the end of a table, and could delete other rules.
 	reformatted bool
+	// unnamedAccept is set if FORWARD has a bare accept without a comment. Only the user can tell whether it is weft's.
+	unnamedAccept bool
 }
 
 // table is the text of a table, without the lines that are comments.
@@ -99,10 +102,15 @@ func (f *File) addForwardRules(t table) {
 		} else if strings.TrimSpace(line) == "}" {
 			inForward = false
 		}
-		if match := forwardRule.FindStringSubmatch(line); inForward && match != nil {
+		if !inForward {
+			continue
+		}
+		if match := forwardRule.FindStringSubmatch(line); match != nil {
 			f.forward = append(f.forward, line)
 			f.instances = append(f.instances, cmp.Or(match[1], datapath.TableName))
 			f.reformatted = f.reformatted || !t.asListed()
+		} else if bareAccept.MatchString(line) {
+			f.unnamedAccept = true
 		}
 	}
 }
@@ -136,9 +144,9 @@ func (t table) asListed() bool {
 // Has reports whether the file has rules of the instance whose tables have that name.
 func (f File) Has(tableName string) bool { return slices.Contains(f.instances, tableName) }
 
-// ForwardsEverything reports whether a rule of weft's in FORWARD was saved without its mark match.
+// ForwardsEverything reports whether FORWARD has a rule that looks like weft's without its mark match.
 func (f File) ForwardsEverything() bool {
-	return slices.ContainsFunc(f.forward, bareAccept.MatchString)
+	return f.unnamedAccept || slices.ContainsFunc(f.forward, bareAccept.MatchString)
 }
 
 // Remedy returns the command that copies the file, deletes weft's rules from it, and checks the rest. The copy is in
@@ -146,6 +154,10 @@ func (f File) ForwardsEverything() bool {
 func (f File) Remedy() string {
 	backup := steps.Line("cp", "-p", "--backup=numbered", f.Path, "/etc/"+filepath.Base(f.Path)+".with-weft")
 	check := steps.Line("nft", "-c", "-f", f.Path)
+	if f.unnamedAccept {
+		return backup + `, delete weft's tables and its rules in FORWARD with an editor, including each bare "counter ... accept" ` +
+			"that you did not add (it forwards everything), then " + check
+	}
 	if f.reformatted {
 		return backup + ", delete weft's tables and its rules in FORWARD with an editor, then " + check
 	}

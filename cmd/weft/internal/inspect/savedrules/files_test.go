@@ -102,3 +102,29 @@ func TestBootErrorAgreesWithHostThatHasOnlyItsCard(t *testing.T) {
 		}
 	}
 }
+
+func TestBareAcceptInForwardIsReportedAndNamedInRemedy(t *testing.T) {
+	for _, x := range []struct {
+		table, chain, rule string
+		open               bool
+	}{
+		{"ip filter", "FORWARD", "  counter packets 0 bytes 0 accept", true},
+		{"ip6 filter", "FORWARD", "counter accept\r", true},
+		{"ip filter", "FORWARD", "counter packets 7 bytes 420 accept # handle 4", true},
+		{"ip filter", "FORWARD", `iifname "docker0" counter accept`, false},
+		{"ip filter", "FORWARD", `counter accept comment "router"`, false},
+		{"ip filter", "FORWARD", "# counter accept", false},
+		{"ip filter", "INPUT", "counter accept", false},
+		{"inet filter", "FORWARD", "counter accept", false},
+	} {
+		filter := "table " + x.table + " {\n\tchain " + x.chain + " {\n\t\t" + x.rule + "\n\t}\n}\n"
+		if parse(filter).Has("weft") {
+			t.Errorf("%+v: counts as weft's in a file without its tables", x)
+		}
+		f := parse(filter + "table inet weft {\n}\n")
+		remedy := f.Remedy()
+		if f.ForwardsEverything() != x.open || strings.Contains(remedy, "each bare") != x.open || strings.Contains(remedy, "sed ") == x.open {
+			t.Errorf("%+v: forwards everything: %t; remedy: %s", x, f.ForwardsEverything(), remedy)
+		}
+	}
+}
