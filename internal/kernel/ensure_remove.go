@@ -212,7 +212,13 @@ func (k *Kernel) forgetRestored(els []datapath.Element) {
 func (k *Kernel) Renew(ctx context.Context, s datapath.State) error {
 	k.links.AcceptBigTCP(s.Veths)
 	k.updateGuestRule(ctx) // The new tables need it, and those of release 1.1.0 did not.
-	return k.firewall.Renew(ctx, s.Elements)
+	if err := k.firewall.Renew(ctx, s.Elements); err != nil || len(s.Elements) > 0 {
+		return err
+	}
+	if used, err := k.hasLinks(ctx); err != nil || used {
+		return err // Containers whose records are lost keep the rules that fit their elements.
+	}
+	return k.firewall.RenewUnused(ctx)
 }
 
 // Kept returns the elements that the next change of the firewall tables will keep, even if the tables are damaged

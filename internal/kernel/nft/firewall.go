@@ -68,6 +68,8 @@ type Firewall struct {
 	old bool
 	// handle identifies the inet table that f has built or found intact; 0 if there was none yet.
 	handle uint64
+	// renewed is set if Renew found no tables of another version. Tables that f does not build are copies from then on.
+	renewed bool
 	// gen is the nftables generation to which the cached elements correspond; 0 if unknown.
 	gen uint32
 	// rebuilt is set from a rebuild of the tables until Add has reported it.
@@ -205,7 +207,7 @@ func (f *Firewall) Owned(ctx context.Context) ([]datapath.Element, error) {
 			exists, err = f.loadLocked(nextDeadline)
 		}
 	}
-	if err == nil && exists && !f.intact && f.handle != 0 {
+	if err == nil && exists && !f.intact && f.trustsCacheLocked() {
 		err = f.rebuildUnusedLocked(ctx)
 	}
 	if err != nil {
@@ -313,8 +315,10 @@ func (f *Firewall) replace(ctx context.Context, set datapath.Set, add []datapath
 			del = append(del, e)
 		}
 	}
-	if f.old && len(del) == 0 && len(f.missingLocked(add)) == 0 {
-		return nil // Renew replaces the tables of another version, together with the elements that the new rules need
+	// Tables of another version are left to Renew, and damaged ones to repair, which logs the damage. Only the guard
+	// cannot wait, because forwarding is about to be turned on.
+	if set != ruleset.SetGuard && len(del) == 0 && len(f.missingLocked(add)) == 0 {
+		return nil
 	}
 	_, err := f.applyLocked(ctx, add, del)
 	return err
@@ -353,7 +357,7 @@ func (f *Firewall) Drop(ctx context.Context) error {
 		f.conn.DelTable(t)
 	}
 	f.have, f.fresh, f.intact = map[datapath.Element]bool{}, nil, false
-	f.handle = 0
+	f.handle, f.old = 0, false
 	if err := f.flushLocked(deadline(ctx)); err != nil {
 		f.closeSocketLocked()
 		return fmt.Errorf("remove nft tables %s: %w", f.rs.Name, err)

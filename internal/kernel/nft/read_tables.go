@@ -60,7 +60,7 @@ func (f *Firewall) loadBetweenLocked(nextDeadline func() time.Time, pause func()
 		f.old = f.old && err != nil
 		return exists, err
 	}
-	if f.handle == 0 {
+	if !f.trustsCacheLocked() {
 		maps.Copy(f.have, els)
 	}
 	f.noElsewhere.Store(false)
@@ -93,7 +93,7 @@ func (f *Firewall) readLocked(nextDeadline func() time.Time, pause func() error)
 	if err != nil {
 		return true, "", err
 	}
-	if f.handle != 0 && handle != f.handle {
+	if f.trustsCacheLocked() && handle != f.handle {
 		return true, "another program has replaced the table", nil
 	}
 	whole, err := f.elementsLocked(pause)

@@ -55,7 +55,10 @@ func (f *Firewall) readHandleLocked() (handle uint64, err error) {
 	return handle, ad.Err()
 }
 
-// noteHandleLocked records the handle of rebuilt tables. If that fails, the next read adopts the tables that it finds.
+// trustsCacheLocked reports whether f is past adopting the elements of tables that it has not built.
+func (f *Firewall) trustsCacheLocked() bool { return f.handle != 0 || f.renewed }
+
+// noteHandleLocked records the handle of rebuilt tables. If that fails, they are adopted or rebuilt after the next read.
 func (f *Firewall) noteHandleLocked() {
 	handle, err := f.readHandleLocked()
 	if err != nil {

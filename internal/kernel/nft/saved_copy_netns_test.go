@@ -126,3 +126,15 @@ func TestStaleCopyOfTablesIsReplaced(t *testing.T) {
 		})
 	}
 }
+
+// Repair reads the kernel twice, and logs only what is still missing the second time.
+func TestUnchangedLinksLeaveDamagedTablesToRepair(t *testing.T) {
+	f, ns := newFirewall(t)
+	mustAdd(t, f, append(publishing("10.1.0.0/16"), datapath.Element{Set: ruleset.SetUplinks, Link: "br0"})...)
+	ns.Exec("nft", "flush", "ruleset")
+	wantOwned(t, f, nil)
+	if err := f.SetUplinks(t.Context(), []string{"br0"}); err != nil {
+		t.Fatal(err)
+	}
+	wantOwned(t, f, nil)
+}

@@ -2,6 +2,7 @@ package nft
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -16,6 +17,7 @@ func (f *Firewall) Renew(ctx context.Context, need []datapath.Element) error {
 	defer f.mu.Unlock()
 	overlapped := f.overlappedLocked(need)
 	if !f.old || f.intact {
+		f.renewed = true
 		_, err := f.applyLocked(ctx, nil, overlapped)
 		return err
 	}
@@ -23,12 +25,25 @@ func (f *Firewall) Renew(ctx context.Context, need []datapath.Element) error {
 	if _, err := f.applyLocked(ctx, need, replaced); err != nil {
 		return err
 	}
-	if !f.intact { // nothing needs the tables yet; the first network replaces them
+	if !f.intact { // nothing needs the tables yet; RenewUnused or the first network replaces them
 		return nil
 	}
 	f.rebuilt = false
 	f.log.WithField("version", f.rs.Version).Info("replaced the nft tables of another version")
 	return nil
+}
+
+// RenewUnused replaces the tables of another version that Renew has left. It keeps their elements, which Owned then
+// shows to repair.
+func (f *Firewall) RenewUnused(ctx context.Context) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.old {
+		return nil
+	}
+	_, err := f.applyLocked(ctx, slices.Collect(maps.Keys(f.have)), nil)
+	f.rebuilt = false
+	return err
 }
 
 // replacedValuesLocked returns the existing elements, other than zones, to which need gives another value.

@@ -27,6 +27,19 @@ func bootID() (string, error) {
 	return strings.TrimSpace(string(id)), nil
 }
 
+// enterBoot returns the results of hasRebooted and recordBoot. It drops a saved guard before it records the boot, so
+// that a crash in between does not make that guard weft's.
+func (p *components) enterBoot(ctx context.Context, boot string, log logrus.FieldLogger) (rebooted, lost bool, err error) {
+	rebooted = hasRebooted(ctx, p.weft, boot)
+	if rebooted {
+		if err := p.kernel.DropSavedGuard(ctx); err != nil {
+			log.WithError(err).Warn("could not delete the forwarding guard of a saved firewall; on a router, run `weft set FORWARD_GUARD=off`")
+		}
+	}
+	lost, err = recordBoot(ctx, p.weft, p.run, boot, log)
+	return rebooted, lost, err
+}
+
 // recordBoot stores the boot ID in both databases, and reports whether this boot's endpoint records were lost. If
 // so, running containers may use addresses and links that have no record. The result stays true until the next
 // boot.

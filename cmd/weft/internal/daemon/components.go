@@ -104,11 +104,6 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 	if err := p.loadSubnetOrder(ctx); err != nil {
 		return p, err
 	}
-	rebooted := hasRebooted(ctx, p.weft, boot)
-	lost, err := recordBoot(ctx, p.weft, p.run, boot, log)
-	if err != nil {
-		return p, err
-	}
 	if err := checkMachine(ctx, p.weft, kernel.Machine(), log); err != nil {
 		return p, err
 	}
@@ -123,6 +118,10 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 	p.kernel, err = kernel.New(kernel.Config{
 		Instance: s.instance, Unguarded: s.guard == "off", Admits: admits, OVSDB: ovsdb, OVSDBOnHost: onHost, Log: log,
 	})
+	if err != nil {
+		return p, err
+	}
+	rebooted, lost, err := p.enterBoot(ctx, boot, log)
 	if err != nil {
 		return p, err
 	}
