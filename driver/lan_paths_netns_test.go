@@ -203,6 +203,47 @@ func TestHostAccessLeavesOtherInterfacesToHostFirewall(t *testing.T) {
 	}
 }
 
+func TestHostAccessTellsLinksOfVirtualMachinesFromUplinks(t *testing.T) {
+	h := newVLANHost(t, "macvlan", "true")
+	guest := h.behindBridge(t, "virbr0", "7")
+	h.runPublisher(t)
+	h.change("ip route add 10.70.0.0/24 via 10.7.0.2")
+	wantGreeted(t, "a virtual machine routes for others", toLANContainer("20", guest)...)
+	h.change("ip route add default via 10.7.0.2 metric 2000")
+	wantReached(t, "the bridge leads to the internet", false, toLANContainer("20", guest)...)
+	h.change("ip link set eth1 down; ip link set eth1 name vboxnet0 up")
+	wantGreeted(t, "VirtualBox", connection{h.behindCard, "10.9.0.20:80"})
+}
+
+func TestForwardingGuardPassesGuestsButNotOtherCards(t *testing.T) {
+	h := newVLANHost(t, "macvlan", "true")
+	h.sh("sysctl -qw net.ipv6.conf.all.forwarding=0; ip6tables-nft -P FORWARD ACCEPT")
+	h.runPublisher(t)
+	try := connection{h.behindCard, "[fd00:9::20]:80"}
+	wantReached(t, "another card", false, try)
+	const rename = "ip link set %s down; ip link set %[1]s name %s up; ip addr add fd00:5::1/64 dev %[2]s nodad"
+	h.change(fmt.Sprintf(rename, "eth1", "vmnet8"))
+	wantGreeted(t, "a guest", try)
+	h.change(fmt.Sprintf(rename, "vmnet8", "eth1"))
+	h.change("ip6tables-nft -A FORWARD -i eth1 -o wfs+ -j ACCEPT; ip6tables-nft -P FORWARD DROP; sysctl -qw net.ipv6.conf.all.forwarding=1")
+	wantGreeted(t, "another card, after the steps of the manual", try)
+}
+
+// The host has a second uplink, and routes replies by the mark of their connection.
+func TestPublishedPortOfLANContainerKeepsRoutingByMark(t *testing.T) {
+	h := newVLANHost(t, "macvlan", "false")
+	h.runPublisher(t)
+	h.behindCard.Exec("ip", "addr", "add", "10.50.0.1/32", "dev", "eth0")
+	h.change(`ip route add default via 10.5.0.2 table 2; ip rule add priority 2000 fwmark 2 lookup 2
+		nft 'table inet uplinks { chain marks { type filter hook prerouting priority mangle
+			iifname eth1 ct mark set 2; ct direction reply meta mark set ct mark; }; }'`)
+	h.behindCard.Do(func() {
+		if err := dialTCP(t.Context(), "10.50.0.1", "10.5.0.1:8080", true); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 func TestVPNClientReachesLANContainerUnlessRuleDropsIt(t *testing.T) {
 	tiertest.OnlyAll(t, "needs wireguard-go")
 	h := newVLANHost(t, "macvlan", "true")

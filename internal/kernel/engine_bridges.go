@@ -6,48 +6,47 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/rtnl"
 	"github.com/weftnet/weft/internal/lanlink"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
-// engineBridgesPause limits how often the links are listed while many of them change.
-const engineBridgesPause = 250 * time.Millisecond
+// clientLinksPause limits how often the links are listed while many of them change.
+const clientLinksPause = 250 * time.Millisecond
 
-// followEngineBridges calls refreshEngineBridges after changes of links, until ctx ends.
-func (k *Kernel) followEngineBridges(ctx context.Context, changed <-chan struct{}) {
+// followClientLinks calls refreshClientLinks after changes of links, until ctx ends.
+func (k *Kernel) followClientLinks(ctx context.Context, changed <-chan struct{}) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-changed:
 		}
-		_ = k.refreshEngineBridges(ctx) // Owned tries again, and reports the error.
-		supervise.Sleep(ctx, engineBridgesPause)
+		_ = k.refreshClientLinks(ctx) // Owned tries again, and reports the error.
+		supervise.Sleep(ctx, clientLinksPause)
 	}
 }
 
-// refreshEngineBridges tells the firewall which bridges are the engine's. The set stays empty while no LAN container
-// needs it, so that an idle plugin creates no table.
-func (k *Kernel) refreshEngineBridges(ctx context.Context) error {
-	k.engineBridgesMu.Lock()
-	defer k.engineBridgesMu.Unlock()
-	if !k.hasLANSources() {
-		return k.firewall.SetEngineBridges(ctx, nil)
+// refreshClientLinks tells the firewall which bridges are the engine's, and which other links lead to guests. The sets
+// stay empty while no network has host access, so that an idle plugin creates no table.
+func (k *Kernel) refreshClientLinks(ctx context.Context) (err error) {
+	k.clientLinksMu.Lock()
+	defer k.clientLinksMu.Unlock()
+	var all []rtnl.Link
+	if k.firewall.HasHostAccess() {
+		if all, err = k.links.List(ctx); err != nil {
+			return fmt.Errorf("list links: %w", err)
+		}
 	}
-	all, err := k.links.List(ctx)
+	guests, err := k.guestLinksAmong(ctx, all)
 	if err != nil {
-		return fmt.Errorf("list links: %w", err)
+		return err
+	}
+	if err := k.firewall.SetGuestLinks(ctx, guests); err != nil {
+		return err
 	}
 	return k.firewall.SetEngineBridges(ctx, engineBridgesAmong(all))
 }
-
-func (k *Kernel) hasLANSources() bool {
-	return k.firewall.HasElements(datapath.SetLANSource)
-}
-
-func isLANSource(e datapath.Element) bool { return e.Set == datapath.SetLANSource }
 
 // engineBridgesAmong returns the bridges that Docker has named, and whose ports are all veths.
 func engineBridgesAmong(all []rtnl.Link) (names []string) {

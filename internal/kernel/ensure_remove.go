@@ -39,17 +39,17 @@ func (k *Kernel) Ensure(ctx context.Context, s datapath.State) ([]string, error)
 
 func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done) error {
 	ports, rules := splitElements(s.Elements)
-	firstLANSource := slices.ContainsFunc(rules, isLANSource) && !k.hasLANSources()
+	forLAN := slices.ContainsFunc(rules, isHostSubInterface)
 	if err := k.ensureElements(ctx, rules, d); err != nil {
 		return err
 	}
-	if firstLANSource {
-		if err := k.refreshEngineBridges(ctx); err != nil {
+	if (len(s.Bridges) > 0 || forLAN) && !k.uplinksKnown() {
+		if err := k.refreshUplinks(ctx); err != nil {
 			return err
 		}
 	}
-	if (len(s.Bridges) > 0 || slices.ContainsFunc(rules, isHostSubInterface)) && !k.uplinksKnown() {
-		if err := k.refreshUplinks(ctx); err != nil {
+	if forLAN {
+		if err := k.refreshClientLinks(ctx); err != nil {
 			return err
 		}
 	}
@@ -101,7 +101,7 @@ func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done)
 			return err
 		}
 	}
-	if s.Hook || slices.ContainsFunc(rules, isHostSubInterface) {
+	if s.Hook || forLAN {
 		k.updateGuestRule(ctx)
 	}
 	return nil
@@ -274,7 +274,7 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	if err := k.setUplinks(ctx, all); err != nil {
 		return datapath.State{}, err
 	}
-	if err := k.refreshEngineBridges(ctx); err != nil {
+	if err := k.refreshClientLinks(ctx); err != nil {
 		return datapath.State{}, err
 	}
 	k.movesSeen.Store(moves)

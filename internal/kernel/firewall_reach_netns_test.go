@@ -376,6 +376,7 @@ func TestBridgeContainersReachLANContainers(t *testing.T) {
 	w.neighbor("l1", "wfs1", 152)
 	for i, ipt := range []string{"iptables-nft", "ip6tables-nft"} {
 		w.host.Exec(ipt, "-t", "raw", "-A", "PREROUTING", "-d", w.addr["e1"][i].String(), "!", "-i", "docker0", "-j", "DROP")
+		w.host.Exec(ipt, "-A", "FORWARD", "-i", "eth0", "-o", "wfs+", "-j", "ACCEPT") // The host decides about other cards.
 	}
 	els := append(w.elements(), datapath.Element{Set: datapath.SetOwn, Link: "wfs1"})
 	for i, p := range subnet(200, 1) { // an address of the host on another interface

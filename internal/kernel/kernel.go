@@ -82,7 +82,7 @@ type Kernel struct {
 	mu      sync.Mutex // mu is held while forwarding is switched on or off, or its guard or uplinks change
 	uplinks []string   // the uplinks that were last written to the firewall
 
-	engineBridgesMu sync.Mutex // engineBridgesMu keeps an older list of links from replacing a newer one
+	clientLinksMu sync.Mutex // clientLinksMu keeps an older list of links from replacing a newer one
 }
 
 // New opens the sockets to the kernel, in the calling thread's network namespace. It changes

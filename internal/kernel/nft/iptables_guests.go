@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
 )
 
 // The clients of a VPN on the host, and its virtual machines, reach LAN containers with host access unless a rule of the
@@ -89,6 +90,11 @@ func (h *Hook) correctGuestRule(ctx context.Context, c forwardChain, wanted bool
 		}
 	}
 	return c.clear(ctx, h.guests.args(), c.guests.copies)
+}
+
+// SetGuestLinks sets the links of guests that the rules cannot know by their kind.
+func (f *Firewall) SetGuestLinks(ctx context.Context, names []string) error {
+	return f.replaceLinks(ctx, ruleset.SetGuestLinks, names)
 }
 
 // HasHostAccess reports whether a LAN network has host access.

@@ -76,7 +76,7 @@ func TestOnlyDisplacingRoutingRulesCountAsDamage(t *testing.T) {
 		t.Error("a rule counts although weft has none")
 	}
 	ensureLinks(t, l, diverted())
-	for range ruleActions(diverted().Rules[0]) {
+	for range ruleParts(diverted().Rules[0], unix.AF_INET) {
 		damages()
 	}
 	for _, x := range []struct {

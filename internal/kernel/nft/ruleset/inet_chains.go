@@ -37,6 +37,8 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		base("ports_only_route", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, *nftables.ChainPrioritySecurity),
 		// Chain ports_only_output does so for the host's own packets, before any translation.
 		base("ports_only_output", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest-1),
+		// Chain ports_only_sockets keeps the host's programs from these routes, before a mangle chain replaces the mark.
+		base("ports_only_sockets", nftables.ChainTypeFilter, nftables.ChainHookOutput, *nftables.ChainPriorityMangle-1),
 		// Chain output translates published ports for clients on this host.
 		base("output", nftables.ChainTypeNAT, nftables.ChainHookOutput, *nftables.ChainPriorityNATDest),
 		// Chain proxy_replies keeps the proxy's replies out of a VPN through which their requests did not come.

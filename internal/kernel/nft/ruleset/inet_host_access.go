@@ -33,6 +33,8 @@ func hostAccess(ipsec bool) []Rule {
 		// So do the clients of a VPN.
 		rs = append(rs, in("to_lan", isKind(metaIIFKind, kind), asGuest, accept))
 	}
+	// The plugin lists the guests' links of other kinds.
+	rs = append(rs, in("to_lan", isIn("guest_links", iif), asGuest, accept))
 	if ipsec {
 		// IPsec needs no link of its own.
 		rs = append(rs, in("to_lan", isByte(meta(metaSecpath, 1), 1), asGuest, accept))

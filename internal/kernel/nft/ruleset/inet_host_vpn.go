@@ -62,14 +62,7 @@ func passesMarkedReversePath() []expr.Any {
 }
 
 // hasForeignMark matches packets whose mark has other bits than weft's.
-func hasForeignMark() []expr.Any {
-	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyMARK, Register: firstRegister},
-		&expr.Bitwise{SourceRegister: firstRegister, DestRegister: firstRegister, Len: 4,
-			Mask: binaryutil.NativeEndian.PutUint32(^uint32(datapath.AcceptMark)), Xor: make([]byte, 4)},
-		&expr.Cmp{Op: expr.CmpOpNeq, Register: firstRegister, Data: make([]byte, 4)},
-	}
-}
+func hasForeignMark() []expr.Any { return compareMark(^uint32(datapath.AcceptMark), expr.CmpOpNeq, 0) }
 
 // replaceMark sets all bits of the packet's mark.
 func replaceMark(mark uint32) []expr.Any {

@@ -13,10 +13,12 @@ func portsOnly() []Rule {
 	isNew, published := ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), ctBits(expr.CtKeySTATUS, ctStatusDNAT)
 	tag, accept := setTag(datapath.PortTag), verdict(expr.VerdictAccept)
 	rs := []Rule{
+		// Tag IPv6 replies early, for reverse path filters in raw and mangle chains. IPv4 has a routing rule for that.
+		in("raw_prerouting", family(true), isIn("ports_only", iif), tag),
 		// Tag the replies, so that reverse path filters find the route to the container.
-		in("raw_prerouting", isIn("ports_only", iif), tag),
-		// Tag them again, because a mangle chain may replace the mark, as that of wg-quick does.
-		in("translated", isIn("ports_only", iif), tag),
+		in("translated", isIn("ports_only", iif), hasTag(0), tag),
+		// Another program has marked the reply, and its routing rule may compare the whole mark.
+		in("ports_only_route", hasTag(datapath.PortTag), hasMarkBelowTag(), setTag(0)),
 		// Tag the host's own packets before translation, which routes them again.
 		in("ports_only_output", published, isRequest(), hasTag(0), toHost(), tag, accept),
 		// Packets from a link-local address find the containers' routes without a tag.
@@ -35,9 +37,9 @@ func portsOnly() []Rule {
 			// Tag the host's ICMP errors about replies, such as "fragmentation needed".
 			in("ports_only_output", published, isRequest(), family(v6), toContainer, tag, accept),
 			// A program may bind to the host sub-interface or to its address. Only the proxy may connect there.
-			in("ports_only_output", isNew, isIn("ports_only", oif), lacksTag(datapath.PortTag), family(v6), toContainer, drop()),
+			in("ports_only_sockets", isNew, isIn("ports_only", oif), lacksTag(datapath.PortTag), family(v6), toContainer, drop()),
 			// A container may reach that address through a shim. It gets no reply.
-			in("ports_only_output", isReply(), isIn("ports_only", oif), family(v6), toContainer, drop()),
+			in("ports_only_sockets", isReply(), isIn("ports_only", oif), family(v6), toContainer, drop()),
 		)
 	}
 	// The tag has served routing.

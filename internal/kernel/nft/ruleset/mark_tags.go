@@ -18,15 +18,20 @@ func setTag(tag uint32) []expr.Any {
 }
 
 // hasTag matches packets with a tag. 0 matches those in whose mark no program uses these bits.
-func hasTag(tag uint32) []expr.Any { return compareTag(expr.CmpOpEq, tag) }
+func hasTag(tag uint32) []expr.Any { return compareMark(datapath.TagMask, expr.CmpOpEq, tag) }
 
-func lacksTag(tag uint32) []expr.Any { return compareTag(expr.CmpOpNeq, tag) }
+func lacksTag(tag uint32) []expr.Any { return compareMark(datapath.TagMask, expr.CmpOpNeq, tag) }
 
-func compareTag(op expr.CmpOp, tag uint32) []expr.Any {
+// hasMarkBelowTag matches packets whose mark has bits that weft never sets.
+func hasMarkBelowTag() []expr.Any {
+	return compareMark(^uint32(datapath.TagMask|datapath.AcceptMark), expr.CmpOpNeq, 0)
+}
+
+func compareMark(mask uint32, op expr.CmpOp, value uint32) []expr.Any {
 	return []expr.Any{
 		&expr.Meta{Key: expr.MetaKeyMARK, Register: firstRegister},
 		&expr.Bitwise{SourceRegister: firstRegister, DestRegister: firstRegister, Len: 4,
-			Mask: binaryutil.NativeEndian.PutUint32(datapath.TagMask), Xor: make([]byte, 4)},
-		&expr.Cmp{Op: op, Register: firstRegister, Data: binaryutil.NativeEndian.PutUint32(tag)},
+			Mask: binaryutil.NativeEndian.PutUint32(mask), Xor: make([]byte, 4)},
+		&expr.Cmp{Op: op, Register: firstRegister, Data: binaryutil.NativeEndian.PutUint32(value)},
 	}
 }

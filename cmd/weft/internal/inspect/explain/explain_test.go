@@ -259,7 +259,7 @@ func TestMissingHostRouteRemedyIsNotARestart(t *testing.T) {
 
 func TestDropOfLANContainerAtHostAdvisesHostAccess(t *testing.T) {
 	w := &pathCheck{Facts: &Facts{}}
-	for _, chain := range []string{"to_ports_only", "ports_only_output"} {
+	for _, chain := range []string{"to_ports_only", "ports_only_sockets"} {
 		if c := w.weftDropCause(nettrace.Seen{Chain: chain}); c.code != NoHostAccess {
 			t.Errorf("chain %s: %v", chain, c)
 		}

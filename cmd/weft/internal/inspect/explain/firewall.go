@@ -107,7 +107,7 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 		return cause{EgressRefused, from.NetworkName,
 			fmt.Sprintf("network %s leaves only through a container, and this host is closed to it", from.NetworkName),
 			w.connectCommand()}
-	case s.Chain == "to_ports_only" || s.Chain == "ports_only_output":
+	case s.Chain == "to_ports_only" || s.Chain == "ports_only_sockets":
 		name := to.NetworkName
 		if s.Back {
 			name = from.NetworkName
