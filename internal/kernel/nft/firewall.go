@@ -376,15 +376,3 @@ func (f *Firewall) Exchange(ctx context.Context, add, remove []datapath.Element)
 	_, err := f.applyLocked(ctx, add, slices.DeleteFunc(slices.Clone(remove), func(e datapath.Element) bool { return stays[e] }))
 	return err
 }
-
-// HasElements reports whether a set has an element, added by this process or an earlier one.
-func (f *Firewall) HasElements(set datapath.Set) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for e := range f.have {
-		if e.Set == set {
-			return true
-		}
-	}
-	return false
-}
