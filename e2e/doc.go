@@ -3,8 +3,8 @@
 //
 // This folder has the tests and the benchmarks. They stand on packages below internal/: harness (machines,
 // engines, and what must hold after every test), parity (tables that compare weft with the built-in drivers),
-// guarantees (generated histories), released (the state of releases that later ones have to open) and limit (the
-// verdict of make bench).
+// reachability (the same for every path of one host), guarantees (generated histories), released (the state of
+// releases that later ones have to open) and limit (the verdict of make bench).
 //
 // The plugin under test comes from its bundle (build/plugin). The tests import weft's packages for types, names and
 // clients, and for the servers around the plugin.

@@ -29,11 +29,12 @@ var (
 
 	onlyWeft       = driverMix{name: "weft", drivers: reachability.Drivers{Weft: everyNetwork}}
 	withHostAccess = driverMix{name: "host_access", drivers: reachability.Drivers{Weft: everyNetwork, HostAccess: []string{"lan", "vlan"}}}
+	mixedDrivers   = driverMix{name: "mixed", drivers: reachability.Drivers{Weft: []string{"app", "lan", "vlan"}, HostAccess: []string{"lan"}}}
 
 	driverMixes = []driverMix{
 		onlyWeft,
 		withHostAccess,
-		{name: "mixed", drivers: reachability.Drivers{Weft: []string{"app", "lan", "vlan"}, HostAccess: []string{"lan"}}},
+		mixedDrivers,
 		{name: "masquerade_bridges", nightly: true, drivers: reachability.Drivers{Weft: everyNetwork, Masquerade: true}},
 		{name: "swapped", nightly: true, drivers: reachability.Drivers{Weft: []string{"proxy", "named", "inner", "vlan"}, HostAccess: []string{"vlan"}}},
 	}
@@ -99,7 +100,12 @@ func compareEveryPath(t *testing.T, plan reachability.Plan, mixes []driverMix, c
 				t.Run(condition.Name, func(t *testing.T) {
 					reachability.Compare(t, docker, weft, condition, intendedDifferences)
 					if condition == asBooted && plan.Explain {
-						t.Run("explain", func(t *testing.T) { weft.CheckExplain(t, condition, *reachabilitySample) })
+						t.Run("explain", func(t *testing.T) {
+							if mix.name != mixedDrivers.name {
+								harness.OnlyNightly(t, "before landing, see the mixed drivers")
+							}
+							weft.CheckExplain(t, condition, *reachabilitySample)
+						})
 					}
 				})
 			}
