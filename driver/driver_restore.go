@@ -76,6 +76,9 @@ func (d *Driver) Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sa
 	case err != nil:
 		return err
 	}
+	if err := d.adoptHostInterface(ctx, r.n); err != nil {
+		return err
+	}
 	if err := d.restoreEndpoint(ctx, r); err != nil {
 		return err
 	}

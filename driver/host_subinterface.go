@@ -36,6 +36,19 @@ func (d *Driver) ensureHostInterface(ctx context.Context, n *network) error {
 	return d.updateNetworkLocked(ctx, n, rec)
 }
 
+// adoptHostInterface records the host sub-interface that a restored network has from its published ports. The engine's
+// options do not tell of it.
+func (d *Driver) adoptHostInterface(ctx context.Context, n *network) error {
+	if !n.traits.Parent {
+		return nil
+	}
+	present, err := d.lan.Present(record.OwnLink(n.id))
+	if err != nil || !present {
+		return err
+	}
+	return d.ensureHostInterface(ctx, n)
+}
+
 // lacksHostInterfaceLocked reports whether the network must get a host sub-interface before it can publish ports.
 // The caller holds n.mu or d.mu.
 func (n *network) lacksHostInterfaceLocked() bool {

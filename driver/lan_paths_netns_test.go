@@ -12,6 +12,7 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
@@ -176,6 +177,24 @@ func TestRepairKeepsRoutesToPortsOnlyContainersOutOfMainTable(t *testing.T) {
 		}
 		h.idle(damage)
 	}
+}
+
+func TestRestoreKeepsPublishedPortOfLANContainerWithoutHostAccess(t *testing.T) {
+	h := newVLANHost(t, "macvlan", "false")
+	h.runPublisher(t)
+	h.ok("lose the endpoint's record", h.d.eps.Delete(t.Context(), record.EndpointKey(net2, ep1)))
+	h.ok("lose the network's record", h.d.nets.Delete(t.Context(), record.NetworkPrefix+net2))
+	h.restart()
+	wantGreeted(t, "without records", toHostLAN("8080", h.router)...)
+
+	h.d.BeginRestore()
+	h.network(net2, "macvlan", "false")
+	running := plugin.CreateEndpointRequest{NetworkID: net2, EndpointID: ep1,
+		Interface: &wire.EndpointInterface{Address: "10.9.0.20/24", AddressIPv6: "fd00:9::20/64"}}
+	h.ok("Adopt", h.d.Adopt(t.Context(), running, sandboxKey+ep1))
+	h.d.EndRestore()
+	h.idle("restore")
+	wantGreeted(t, "restored", toHostLAN("8080", h.router)...)
 }
 
 func TestHostAccessLeavesOtherInterfacesToHostFirewall(t *testing.T) {
