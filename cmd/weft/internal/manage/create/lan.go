@@ -300,7 +300,8 @@ func (l lan) summary(n network) []string {
 	if n.ipv6 {
 		lines = append(lines, "They take IPv6 addresses from the router's advertisements. Only its firewall keeps the internet from these.")
 	}
-	if !l.subnet.IsValid() {
+	hostAccess, _ := input.Bool(n.options["host_access"])
+	if !l.subnet.IsValid() && !hostAccess {
 		lines = append(lines, "This host has no address there, so it reaches the containers only through a router.")
 	}
 	return lines
