@@ -86,6 +86,7 @@ func Explain(f Facts) Answer {
 		a.Steps = append(a.Steps, Step{Where: f.From.Name, Found: fmt.Sprintf("its interface allows packets of %d bytes; %s", f.Full, a.Why), Stops: true})
 	}
 	w.noteAsymmetricPath(&a)
+	f.noteOtherHostAddress(&a)
 	f.noteMissingZone(&a)
 	f.noteKeptSource(&a)
 	f.adviseThreadRoutes(&a)

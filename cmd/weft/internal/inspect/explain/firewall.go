@@ -115,8 +115,7 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 		return cause{NoHostAccess, name, fmt.Sprintf("network %s has no host access", name),
 			w.networkAdvice(name, "create the network with -o host_access=true")}
 	case s.Chain == "guard":
-		return cause{Filtered, "weft", "weft switched forwarding on, and forwards only for containers",
-			"weft set FORWARD_GUARD=off if this host is to forward for all"}
+		return cause{Filtered, "weft", "weft switched forwarding on, and forwards only for containers", w.guardRemedy()}
 	}
 	return cause{Filtered, "weft", fmt.Sprintf("weft drops it in its chain %s", s.Chain), fmt.Sprintf("nft list chain %s %s %s", s.Family, s.Table, s.Chain)}
 }

@@ -57,7 +57,11 @@ func (w *pathCheck) ufwRouteCommand() string {
 	if behind, ok := w.publishedTarget(); ok {
 		port = behind.Port()
 	}
-	return fmt.Sprintf("ufw route allow from %s to any port %d proto %s", w.From.Addr, port, w.proto())
+	to := "any"
+	if _, ok := w.hostAccessLink(); ok {
+		to = w.To.Addr.String()
+	}
+	return fmt.Sprintf("ufw route allow from %s to %s port %d proto %s", w.From.Addr, to, port, w.proto())
 }
 
 // legacyRemedy returns the remedy for a drop by iptables-legacy, whose chains a trace does not show.

@@ -115,30 +115,7 @@ func (w *pathCheck) checkIsolation() {
 			"publish the port, or create the network without that option"})
 		return
 	}
-	s, parent, apart := w.lacksHostAccess()
-	if apart && !w.behindPort && w.Outcome != nettrace.Answered { // a router or a shim may connect them
-		e, _ := s.endpoint()
-		w.block("host", cause{NoHostAccess, e.NetworkName,
-			fmt.Sprintf("Linux passes no traffic between %s and the containers' interfaces on it, and network %s has no host access", parent, e.NetworkName),
-			w.networkAdvice(e.NetworkName, "create the network with -o host_access=true")})
-	}
-}
-
-// lacksHostAccess returns the side on a LAN network and its parent. apart is set if the path goes through this host
-// and that network has no host access.
-func (w *pathCheck) lacksHostAccess() (s Side, parent string, apart bool) {
-	in, out, ok := w.hostLink(w.From)
-	s = w.From
-	if ok && in.Kind != "veth" && w.To.Kind != ThisHost {
-		return s, "", false // the LAN connects both sides
-	}
-	if !ok || in.Kind == "veth" {
-		s = w.To
-		in, out, ok = w.hostLink(s)
-	}
-	e, _ := s.endpoint()
-	n, known := w.network(e.Network)
-	return s, out.Name, ok && known && in.Kind != "veth" && w.isRouted() && n.Options["host_access"] != "true"
+	w.checkHostAccess()
 }
 
 // checkRemoteHost checks that the receiver's host is reachable.

@@ -27,32 +27,64 @@ func (w *pathCheck) withHostFirewallRule(at Where, drop nettrace.Seen, c cause) 
 	for _, n := range w.Networks {
 		hasTarget := slices.ContainsFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Contains(target.Addr()) })
 		link := n.Link
+		var only netip.Addr
 		switch {
 		case hasTarget && n.Options[record.OptionHostFirewall] == "true":
 			c.why += fmt.Sprintf("; network %s has host_firewall=true", hoststatus.Title(n))
 		case hasTarget && n.Options["host_access"] == "true" && !published:
 			link = record.OwnLink(n.ID)
+			only = target.Addr()
 			c.why += fmt.Sprintf("; the host's firewall decides which other machines reach network %s through this host", hoststatus.Title(n))
 		default:
 			continue
 		}
 		if drop.Rule == 0 && c.culprit != "ufw" { // ufw has commands of its own
-			c.do = w.forwardAcceptCommand(drop, link, target.Port())
+			c.do = w.forwardAcceptCommand(drop, link, only, target.Port())
 		}
 	}
 	return c
 }
 
 // forwardAcceptCommand returns the command that lets the sender reach a container port behind a bridge, if the policy of
-// a chain has dropped its packet.
-func (w *pathCheck) forwardAcceptCommand(drop nettrace.Seen, bridge string, port uint16) string {
+// a chain has dropped its packet. If only is valid, the rule is limited to that container.
+func (w *pathCheck) forwardAcceptCommand(drop nettrace.Seen, bridge string, only netip.Addr, port uint16) string {
 	family, client := "ip", w.From.Addr
 	if client.Is6() {
 		family = "ip6"
 	}
-	if drop.Family == family && drop.Table == "filter" && drop.Chain == "FORWARD" {
-		return fmt.Sprintf("%stables -A FORWARD -o %s -s %s -p %s --dport %d -j ACCEPT", family, bridge, client, w.proto(), port)
+	iptablesMatch := fmt.Sprintf("-s %s", client)
+	nftMatch := fmt.Sprintf("%s saddr %s", family, client)
+	if only.IsValid() {
+		iptablesMatch += fmt.Sprintf(" -d %s", only)
+		nftMatch += fmt.Sprintf(" %s daddr %s", family, only)
 	}
-	return fmt.Sprintf("nft add rule %s %s %s oifname %s %s saddr %s %s dport %d accept",
-		drop.Family, drop.Table, drop.Chain, bridge, family, client, w.proto(), port)
+	if drop.Family == family && drop.Table == "filter" && drop.Chain == "FORWARD" {
+		return fmt.Sprintf("%stables -A FORWARD -o %s %s -p %s --dport %d -j ACCEPT", family, bridge, iptablesMatch, w.proto(), port)
+	}
+	return fmt.Sprintf("nft add rule %s %s %s oifname %s %s %s dport %d accept",
+		drop.Family, drop.Table, drop.Chain, bridge, nftMatch, w.proto(), port)
+}
+
+// hostAccessLink returns the host's link to the receiver, if that is a LAN container with host access.
+func (w *pathCheck) hostAccessLink() (string, bool) {
+	e, _ := w.To.endpoint()
+	n, _ := w.network(e.Network)
+	if n.Options["host_access"] != "true" {
+		return "", false
+	}
+	return record.OwnLink(n.ID), true
+}
+
+// guardRemedy returns the remedy for a drop by weft's forwarding guard.
+func (w *pathCheck) guardRemedy() string {
+	link, ok := w.hostAccessLink()
+	if !ok || !w.To.Addr.Is6() {
+		return "weft set FORWARD_GUARD=off if this host is to forward for all"
+	}
+	rule := fmt.Sprintf("ip6tables -A FORWARD -o %s -s %s -d %s", link, w.From.Addr, w.To.Addr)
+	if w.Port != 0 {
+		rule += fmt.Sprintf(" -p %s --dport %d", w.proto(), w.Port)
+	}
+	return "make this host a router for this path (docs/lan.md#host-access): " +
+		"ip6tables -P FORWARD DROP; " + rule + " -j ACCEPT; sysctl -w net.ipv6.conf.all.forwarding=1"
 }

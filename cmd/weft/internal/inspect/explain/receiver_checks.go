@@ -81,7 +81,7 @@ func (w *pathCheck) listenerRemedy() string {
 
 // checkReturnRoute checks that the receiver has a route back, through the interface on which the packet arrived.
 func (w *pathCheck) checkReturnRoute() {
-	if w.To.Kind == Address {
+	if w.To.Kind == Address || w.senderMasqueraded() {
 		return
 	}
 	r := w.To.View.Route

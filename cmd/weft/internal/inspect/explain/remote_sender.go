@@ -57,7 +57,7 @@ func (c *collector) watch(ctx context.Context) error {
 // tracedOutcome returns the receiver's reply to a sender on another host, according to the trace.
 func (f *Facts) tracedOutcome() nettrace.Outcome {
 	at, got := AtTo, nettrace.Silent
-	if f.To.Kind == ThisHost {
+	if f.To.Kind == ThisHost || len(f.Seen[AtTo]) == 0 { // a container's trace misses a sender that the host masquerades
 		at = AtHost
 	}
 	for _, s := range f.Seen[at] {
@@ -70,6 +70,20 @@ func (f *Facts) tracedOutcome() nettrace.Outcome {
 		}
 	}
 	return got
+}
+
+// senderMasqueraded reports whether a watched sender's packets pass through host access, which replaces their source.
+func (w *pathCheck) senderMasqueraded() bool {
+	_, hostAccess := w.hostAccessLink()
+	return hostAccess && w.From.Kind == Address && w.passed(AtHost, false, "left") && len(w.Seen[AtTo]) == 0
+}
+
+// noteOtherHostAddress warns if the user has named one address of this host, and the watched sender used another.
+func (f *Facts) noteOtherHostAddress(a *Answer) {
+	named := f.To.Kind == ThisHost && f.To.Name == f.To.Addr.String()
+	if a.Reachable && a.Differs == "" && f.From.Kind == Address && named && !f.passed(AtHost, false, "arrived") {
+		a.Differs = fmt.Sprintf("weft saw replies from this port, but no packet to %s; %s may use another address of this host", f.To.Addr, f.From.Addr)
+	}
 }
 
 // checkArrival checks that a packet arrived from a sender on another host.

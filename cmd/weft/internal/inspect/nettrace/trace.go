@@ -396,7 +396,8 @@ func (t *Tracer) parse(m netlink.Message) (s Seen, ok bool, err error) {
 		if s.Table == t.table && slices.Contains(startChains, s.Chain) {
 			ours = ours || t.probe.has(network, transport)
 		}
-		t.packets[id] = packet{back: t.probe.isReply(network, transport), refuses: refuses(network, transport), in: in, ours: ours}
+		back := t.probe.isReply(network, transport) || t.probe.isTranslatedReply(network)
+		t.packets[id] = packet{back: back, refuses: refuses(network, transport), in: in, ours: ours}
 	}
 	if !t.packets[id].ours {
 		return s, false, nil // another program traces this packet
@@ -433,22 +434,35 @@ func sanitize(s string) string {
 // has reports whether a packet with these headers belongs to the probe. An outside receiver may reply to an address
 // of this host, because the probe was masqueraded.
 func (b Probe) has(network, transport []byte) bool {
-	at, size := 12, 4
-	if b.To.Is6() {
-		at, size = 8, 16
-	}
-	if len(network) < at+2*size {
-		return false
-	}
-	from, _ := netip.AddrFromSlice(network[at : at+size])
-	to, _ := netip.AddrFromSlice(network[at+size : at+2*size])
-	if !b.hasPorts(network, transport) {
+	from, to := b.addresses(network)
+	if !from.IsValid() || !b.hasPorts(network, transport) {
 		return false
 	}
 	if b.isReply(network, transport) {
 		return to == b.From || from == b.To && b.Outside
 	}
 	return from == b.From && (to == b.To || b.Translated || b.Behind.IsValid() && to == b.Behind.Addr())
+}
+
+// addresses returns the source and destination in an IP header, or zero addresses if it is too short.
+func (b Probe) addresses(network []byte) (from, to netip.Addr) {
+	at, size := 12, 4
+	if b.To.Is6() {
+		at, size = 8, 16
+	}
+	if len(network) < at+2*size {
+		return from, to
+	}
+	from, _ = netip.AddrFromSlice(network[at : at+size])
+	to, _ = netip.AddrFromSlice(network[at+size : at+2*size])
+	return from, to
+}
+
+// isTranslatedReply reports whether a traced packet returns from a published port to the sender. After NAT, its source
+// is whichever address of the host the sender has contacted.
+func (b Probe) isTranslatedReply(network []byte) bool {
+	from, to := b.addresses(network)
+	return b.Behind.IsValid() && to == b.From && from != b.From
 }
 
 // hasPorts reports whether a packet has the probe's ports, or its ping identifier. The check is needed because another

@@ -1,0 +1,68 @@
+package explain
+
+import (
+	"fmt"
+	"net/netip"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+)
+
+// checkHostAccess explains a failed probe between this host and a LAN network without host access.
+func (w *pathCheck) checkHostAccess() {
+	s, parent, apart := w.lacksHostAccess()
+	if !apart || w.behindPort || w.Outcome == nettrace.Answered { // a router or a shim may connect them
+		return
+	}
+	e, _ := s.endpoint()
+	why := fmt.Sprintf("Linux passes no traffic between %s and the containers' interfaces on it, and network %s has no host access", parent, e.NetworkName)
+	do := w.networkAdvice(e.NetworkName, "create the network with -o host_access=true")
+	if router := w.routerBetween(); router.IsValid() {
+		if w.stoppedAtReceiver() {
+			return // a later check finds the reason
+		}
+		why = fmt.Sprintf("the router %s decides about this path, because network %s has no host access", router, e.NetworkName)
+		advice := fmt.Sprintf("allow it on the router %s", router)
+		if port, _, ok := w.published(func(_, own uint16) bool { return own == w.Port }); ok {
+			advice += fmt.Sprintf("; or use the published port, host:%d%s", port, w.suffix())
+		}
+		do = advice + "; or, to bypass the router's rules, " + do
+	}
+	w.block("host", cause{NoHostAccess, e.NetworkName, why, do})
+}
+
+// routerBetween returns the first router on the path between this host and a LAN container, or the zero Addr.
+func (w *pathCheck) routerBetween() netip.Addr {
+	if w.To.Kind != ThisHost {
+		return w.Host.Route.Via
+	}
+	if !w.Back.Via.IsValid() { // the reply would not pass the router
+		return netip.Addr{}
+	}
+	return w.From.View.Route.Via
+}
+
+// stoppedAtReceiver reports whether a probe that needs a reply got to the receiver, which dropped or refused it.
+func (w *pathCheck) stoppedAtReceiver() bool {
+	at := AtTo
+	if w.To.Kind == ThisHost {
+		at = AtHost
+	}
+	return !w.UDP && w.passed(at, false, "arrived") && w.tracedOutcome() != nettrace.Answered
+}
+
+// lacksHostAccess returns the side on a LAN network and its parent. apart is set if the path goes through this host
+// and that network has no host access.
+func (w *pathCheck) lacksHostAccess() (s Side, parent string, apart bool) {
+	in, out, ok := w.hostLink(w.From)
+	s = w.From
+	if ok && in.Kind != "veth" && w.To.Kind != ThisHost {
+		return s, "", false // the LAN connects both sides
+	}
+	if !ok || in.Kind == "veth" {
+		s = w.To
+		in, out, ok = w.hostLink(s)
+	}
+	e, _ := s.endpoint()
+	n, known := w.network(e.Network)
+	return s, out.Name, ok && known && in.Kind != "veth" && w.isRouted() && n.Options["host_access"] != "true"
+}
