@@ -131,7 +131,7 @@ func (w *World) Connect(name, network string, address string, options string) {
 	ep := HexID(name[:2] + network)
 	w.Must(w.t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"AddressIPv6":%q},"Options":{%s}}`,
 		HexID(network), ep, addr, addr6, options))
-	join := w.Must(w.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x","Options":{}}`, HexID(network), ep))
+	join := w.Must(w.t, "NetworkDriver.Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":"/x/%s","Options":{}}`, HexID(network), ep, name))
 	link, _ := join["InterfaceName"].(map[string]any)
 	w.NS[name].Take(fmt.Sprint(link["SrcName"]), fmt.Sprintf("eth%d", len(c.Endpoints)), addr, addr6)
 	if gw, err := netip.ParseAddr(fmt.Sprint(join["Gateway"])); err == nil && len(c.Endpoints) == 0 {
