@@ -65,7 +65,7 @@ func TestUpgradeClosesPathsToRunningLANContainers(t *testing.T) {
 	h.Must(t, "plugin", "enable", harness.PluginName)
 	h.WeftNetwork(t, "iot", "--subnet", "203.0.113.0/24", "--gateway", "203.0.113.1", "-o", "parent=iot0", "-o", "mode=macvlan")
 	h.WeftNetwork(t, "lan", lan4Args("-o", "mode=macvlan", "-o", "host_access=true")...)
-	h.Run(t, "camera", "--network", "iot", "--ip", camera, "-p", "8554:80", "-p", "8554:53/udp")
+	h.Run(t, "camera", "--network", "iot", "--ip", camera, "-p", "8554:80", "-p", "8554:53/udp", "-p", "8555:554")
 	h.Run(t, "web", "--network", "lan", "--ip", web)
 	allowRouteMoves(h.Engine, 3)
 	wantedPathsWork := func() {
@@ -99,6 +99,11 @@ func TestUpgradeClosesPathsToRunningLANContainers(t *testing.T) {
 	wantedPathsWork()
 	upgrade()
 
+	for port, want := range map[string]string{"8554/udp": "host reaches", "8555": "nothing listens at port 554"} {
+		if out, err := runInstalled(h.Engine, "explain", "host", "127.0.0.1:"+port); !strings.Contains(out, want) {
+			t.Errorf("explain of port %s: %v, want %q:\n%s", port, err, want, out)
+		}
+	}
 	h.Net(t, "iptables-nft", "-A", "FORWARD", "-i", "virbr0", "-j", "DROP")
 	awaitClosed(t, guest, web+":80")
 }

@@ -26,10 +26,13 @@ func (w *pathCheck) block(where string, c cause) {
 	w.stop = &c
 }
 
-// Explain derives a verdict from the facts.
-func Explain(f Facts) Answer {
-	w := &pathCheck{Facts: &f}
-	for _, check := range []func(){
+// checks returns the checks in the order of the packet's path.
+func (w *pathCheck) checks() []func() {
+	if _, _, apart := w.lacksHostAccess(); apart && w.behindPort {
+		// Only the packets of the published port take the host's route to this container, so the probe shows nothing.
+		return []func(){w.checkRunning, w.checkHostLinks, w.checkReceiver, w.checkListener}
+	}
+	return []func(){
 		w.checkRunning, w.checkOverlap, w.checkHostToTenant, w.checkMACFilter, w.checkArrival, w.checkCommonNetwork,
 		w.checkLANToBridge, w.checkSLAAC, w.checkAdvertisedAddress, w.checkSender, w.checkHostLinks,
 		w.checkEgress, w.checkGateway, w.checkGatewayFlows, w.checkIsolation, w.checkHostRoutes,
@@ -37,7 +40,13 @@ func Explain(f Facts) Answer {
 		func() { w.checkFirewall(false) }, func() { w.checkForwarding(false) }, w.checkListener,
 		w.checkReturnRoute, func() { w.checkFirewall(true) }, func() { w.checkForwarding(true) },
 		w.checkSenderAnnounced, w.checkAnswered,
-	} {
+	}
+}
+
+// Explain derives a verdict from the facts.
+func Explain(f Facts) Answer {
+	w := &pathCheck{Facts: &f}
+	for _, check := range w.checks() {
 		check()
 		if w.stop != nil {
 			break

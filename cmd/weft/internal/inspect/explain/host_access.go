@@ -10,15 +10,15 @@ import (
 // checkHostAccess explains a failed probe between this host and a LAN network without host access.
 func (w *pathCheck) checkHostAccess() {
 	s, parent, apart := w.lacksHostAccess()
-	if !apart || w.behindPort || w.Outcome == nettrace.Answered { // a router or a shim may connect them
+	if !apart || w.Outcome == nettrace.Answered { // a router or a shim may connect them
 		return
 	}
 	e, _ := s.endpoint()
 	why := fmt.Sprintf("Linux passes no traffic between %s and the containers' interfaces on it, and network %s has no host access", parent, e.NetworkName)
 	do := w.networkAdvice(e.NetworkName, "create the network with -o host_access=true")
 	if router := w.routerBetween(); router.IsValid() {
-		if w.stoppedAtReceiver() {
-			return // a later check finds the reason
+		if w.stoppedAtReceiver() || w.delivered() {
+			return // the router has passed it, so a later check decides
 		}
 		why = fmt.Sprintf("the router %s decides about this path, because network %s has no host access", router, e.NetworkName)
 		advice := fmt.Sprintf("allow it on the router %s", router)

@@ -108,9 +108,7 @@ func (w *pathCheck) delivered() bool {
 // checkAnswered is the last check: if the probe got no reply for an unknown reason, it reports where the packet was
 // last seen.
 func (w *pathCheck) checkAnswered() {
-	_, _, apart := w.lacksHostAccess()
-	proxied := w.behindPort && apart // without host access, the userland proxy serves the published port
-	if w.Outcome == nettrace.Answered || w.delivered() || proxied {
+	if w.Outcome == nettrace.Answered || w.delivered() {
 		return
 	}
 	last := "the trace did not see the packet"
