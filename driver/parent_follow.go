@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/driver/internal/parentchange"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -145,8 +146,14 @@ func (d *Driver) moveToParentLocked(ctx context.Context, n *network, name string
 			return fmt.Errorf("%s has replaced parent %s: %w", name, old, err)
 		}
 	}
+	before := datapath.State{Elements: n.state.Elements}
 	if err := d.saveNetworkLocked(ctx, n, rec); err != nil {
 		return err
+	}
+	if outdated := before.Minus(n.state).Elements; len(outdated) > 0 { // The firewall knows the parent by its name.
+		if err := d.kernel.Exchange(ctx, n.state.Elements, outdated); err != nil {
+			d.log.WithError(err).Debug("the parent's name in the firewall is left to the next repair")
+		}
 	}
 	d.mu.Lock()
 	clear(n.probed) // Probes on the old parent may not have reached the LAN.

@@ -117,7 +117,9 @@ func (b Parent) Network(n record.Network) datapath.State {
 	}
 	s.Children = []datapath.Child{own}
 	s.Elements = []datapath.Element{{Set: datapath.SetOwn, Link: own.Name}}
-	if !n.Options.HostAccess {
+	if n.Options.HostAccess {
+		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetLANParents, Link: n.Parent(), Out: own.Name})
+	} else {
 		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPortsOnly, Link: own.Name})
 		s.Rules = []datapath.Rule{{Table: record.RoutingTable(n.ID), PortsOnly: true}}
 	}

@@ -87,6 +87,9 @@ const SetLANSource Set = "lan_source"
 // SetLANEndpoints (Net) has the IPv4 addresses of the macvlan endpoints behind host sub-interfaces.
 const SetLANEndpoints Set = "lan_endpoints"
 
+// SetLANParents (Link, Out) has the parent and the host sub-interface of each network with host access.
+const SetLANParents Set = "lan_parents"
+
 // SetPortsOnly (Link) has the host sub-interfaces that serve only published ports, because their network has no host
 // access. No connection begins there.
 const SetPortsOnly Set = "ports_only"

@@ -43,6 +43,7 @@ func sample() []datapath.Element {
 		{Set: datapath.SetLANEndpoints, Net: netip.MustParsePrefix("192.0.2.60/32")},
 		{Set: datapath.SetPortsOnlyEndpoints, Net: netip.MustParsePrefix("192.0.2.60/32")},
 		{Set: datapath.SetPortsOnlyEndpoints, Net: netip.MustParsePrefix("2001:db8::60/128")},
+		{Set: datapath.SetLANParents, Link: "eth0", Out: "wfs0123456789ac"},
 		{Set: datapath.SetPortsOnly, Link: "wfs0123456789ab"},
 		{Set: datapath.SetHairpinAs, Link: "wfa", Net: netip.MustParsePrefix("0.0.0.0/0"), To: netip.MustParseAddr("192.0.2.1")},
 		{Set: datapath.SetMasquerade, Net: netip.MustParsePrefix("10.0.0.0/24")},

@@ -58,7 +58,7 @@ var featureTable = [featureCount]struct {
 	{featureInternal, "internal", []datapath.Set{datapath.SetInternal, datapath.SetResolver}},
 	{featureSwitched, "switched", []datapath.Set{datapath.SetSwitched}},
 	{featureLAN, "lan", []datapath.Set{
-		datapath.SetAttached, datapath.SetOwn, datapath.SetNear, datapath.SetLANSource, datapath.SetLANEndpoints, datapath.SetHome,
+		datapath.SetAttached, datapath.SetOwn, datapath.SetNear, datapath.SetLANSource, datapath.SetLANEndpoints, datapath.SetLANParents, datapath.SetHome,
 	}},
 	{featurePortsOnly, "ports_only", []datapath.Set{datapath.SetPortsOnly, datapath.SetPortsOnlyEndpoints}},
 	{featureGatewayModes, "gateway_modes", []datapath.Set{datapath.SetOpen, datapath.SetRouted, datapath.SetExposed, datapath.SetTrusted}},

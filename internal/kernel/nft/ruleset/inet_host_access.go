@@ -35,6 +35,8 @@ func hostAccess(ipsec bool) []Rule {
 	}
 	// The plugin lists the guests' links of other kinds.
 	rs = append(rs, in("to_lan", isIn("guest_links", iif), asGuest, accept))
+	// Devices on the parent's link could send to the containers directly. They use the host if the subnets differ.
+	rs = append(rs, in("to_lan", isIn("lan_parents", iif, oif), asGuest, accept))
 	if ipsec {
 		// IPsec needs no link of its own.
 		rs = append(rs, in("to_lan", isByte(meta(metaSecpath, 1), 1), asGuest, accept))

@@ -89,6 +89,7 @@ func setDefs() []Set {
 		{Set: datapath.SetPass, Key: []field{fieldLink, fieldOut}},
 		{Set: datapath.SetInternal, Key: []field{fieldLink}},
 		{Set: datapath.SetOwn, Key: []field{fieldLink}},
+		{Set: datapath.SetLANParents, Key: []field{fieldLink, fieldOut}},
 		{Set: datapath.SetPortsOnly, Key: []field{fieldLink}},
 		{Set: datapath.SetSwitched, Key: []field{fieldLink}},
 		{Set: datapath.SetResolver, Key: []field{fieldLink}},
@@ -205,7 +206,8 @@ func (d Set) perFamily() bool {
 	switch d.Set {
 	case datapath.SetBridges, datapath.SetPass, datapath.SetInternal, datapath.SetOwn, datapath.SetSwitched, datapath.SetResolver,
 		datapath.SetConfined, datapath.SetTunnels, datapath.SetEncrypted, SetUplinks, SetEncrypting, SetGuard, SetLifted, SetYielding,
-		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, SetGuestLinks, SetMDNSFiltered, datapath.SetPortsOnly:
+		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, SetGuestLinks, SetMDNSFiltered, datapath.SetPortsOnly,
+		datapath.SetLANParents:
 		return false
 	case datapath.SetPoliced, datapath.SetHostFirewall, datapath.SetFrameTwins,
 		datapath.SetFramePort, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut:
