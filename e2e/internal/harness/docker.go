@@ -110,9 +110,10 @@ func (e *Engine) RemoveAll(tb testing.TB) {
 	if err := errors.Join(e.Get("/containers/json?all=1", &containers), e.Get("/networks", &networks)); err != nil {
 		tb.Fatal(err)
 	}
-	if len(containers) > 0 {
+	const atOnce = 20 // With more, containerd misses its own time limits on a busy machine.
+	for some := range slices.Chunk(containers, atOnce) {
 		args := []string{"rm", "-f"}
-		for _, c := range containers {
+		for _, c := range some {
 			args = append(args, c.ID)
 		}
 		e.Must(tb, args...)
