@@ -57,7 +57,8 @@ func hairpinNeedsNoInputRule(c reachability.Case) (reachability.Want, bool) {
 
 func hostKeepsGatewayAsSource(c reachability.Case) (reachability.Want, bool) {
 	atOtherGateway := c.From.IsHost() && c.Network.Kind == reachability.Bridge && c.Network != c.Server.Networks[0]
-	want := reachability.Want{Open: true, Source: "host@" + c.Network.Name, OrClosed: c.Server.IsOn(c.Network)}
+	mayLoseReply := c.Server.IsOn(c.Network) && (c.Proto == "udp" || c.Target.Addr().Is6())
+	want := reachability.Want{Open: true, Source: "host@" + c.Network.Name, OrClosed: mayLoseReply}
 	return want, atOtherGateway && c.IsWeft(c.Network) && translatedToWeftBridge(c)
 }
 
