@@ -117,7 +117,7 @@ func followRemovedPlugin(u advisee) {
 	u.types("weft migrate && compose up -d && docker plugin rm -f weft")
 	out, _ := u.shell("weft migrate --undo --wait 1s") // It fails if the port answered before.
 	out = u.follows(out, "The plugin does not run.*type:")
-	u.follows(out, "stays as it is: see")
+	u.follows(out, "whether the host still forwards:")
 	u.worksOn("bridge")
 }
 
