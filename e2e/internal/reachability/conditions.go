@@ -3,10 +3,13 @@
 package reachability
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // Condition has the settings of host and router that change while a site runs.
@@ -56,4 +59,10 @@ func (s *Site) dropByRules(t *testing.T, program string) {
 	policy, _, _ := strings.Cut(run("-S FORWARD"), "\n")
 	run("-P FORWARD ACCEPT")
 	t.Cleanup(func() { run(policy) })
+	// Until the plugin has seen the appended rules, its rule for guests precedes them (docs/lan.md). Under this policy,
+	// it deletes that rule.
+	guestTag := fmt.Sprintf("%#x/", datapath.GuestTag)
+	waittest.Until(t, "weft's rule for guests has left "+program+"'s FORWARD", func() bool {
+		return !strings.Contains(run("-S FORWARD"), guestTag)
+	})
 }
