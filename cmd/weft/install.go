@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
@@ -173,7 +174,8 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 		return err
 	}
 	p.printNote(fmt.Sprintf("Plugin %s runs version %s (commit %s).\n\n+ weft doctor", plugin.Name, status.Version, status.Commit))
-	if err := facts.Document().Print(p.adviceOut()); err != nil {
+	report := facts.Document()
+	if err := report.Print(p.adviceOut()); err != nil {
 		return err
 	}
 	for _, note := range t.firewalld.Advice(ctx, ownBridges(facts.Host.Links)) {
@@ -193,6 +195,10 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 			"the plugin then controls the host: " + weft + " install --docker-socket" + pluginFlag)
 	}
 	p.printPendingRestarts(facts.Managers)
+	if note, blocked := stepBeforeNetworks(report.Findings, weft); blocked {
+		p.printNote("\n" + note)
+		return nil
+	}
 	switch {
 	case len(status.Networks) > 0:
 		p.printNote("\nNext: " + weft + " status")
@@ -204,6 +210,20 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 		p.printNote("\nNext: " + weft + " network create lan --lan" + pluginFlag)
 	}
 	return nil
+}
+
+// stepBeforeNetworks returns what the findings require before the user creates a network.
+func stepBeforeNetworks(findings []health.Finding, weft string) (note string, blocked bool) {
+	has := func(code health.Code) bool {
+		return slices.ContainsFunc(findings, func(f health.Finding) bool { return f.Code == code })
+	}
+	switch {
+	case has(health.KernelUnfit), has(health.PluginFailed):
+		return "Fix the errors above before you create a network.", true
+	case has(health.NetworkUnknown):
+		return "Next: " + weft + " network restore", true
+	}
+	return "", false
 }
 
 // ownBridges returns the names of the bridges that weft has created. Other bridges may lead to the LAN.

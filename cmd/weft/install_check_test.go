@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 )
 
@@ -21,5 +22,18 @@ func TestInstallRefusesOnlyWithoutNftables(t *testing.T) {
 	}
 	if len(warnings) != 1 || !strings.Contains(warnings[0], "lacks ct and fib") {
 		t.Errorf("warnings %q, want one about both expressions", warnings)
+	}
+}
+
+func TestInstallAdvisesNoNewNetworkAfterBlockingFindings(t *testing.T) {
+	for code, want := range map[health.Code]string{
+		health.KernelLacks:    "",
+		health.KernelUnfit:    "Fix the errors above before you create a network.",
+		health.NetworkUnknown: "Next: sudo weft network restore",
+	} {
+		got, blocked := stepBeforeNetworks([]health.Finding{code.Of("", "")}, "sudo weft")
+		if got != want || blocked != (want != "") {
+			t.Errorf("%s: got %q, %t; want %q", code, got, blocked, want)
+		}
 	}
 }

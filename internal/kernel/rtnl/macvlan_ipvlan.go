@@ -115,11 +115,20 @@ func (l Link) childData() []*nl.RtAttr {
 	}
 }
 
+// moduleAdvice says how to get the kernel module for a link type.
+func moduleAdvice(kind string) string {
+	module := kind
+	if kind == "vlan" {
+		module = "8021q"
+	}
+	return "install the package with your kernel's modules, such as Ubuntu's linux-modules-extra, and run: modprobe " + module
+}
+
 // refusedChild explains why the kernel rejected a sub-interface.
 func refusedChild(c datapath.Child, err error) error {
 	switch {
 	case errors.Is(err, unix.EOPNOTSUPP):
-		return fmt.Errorf("parent %s: this kernel has no %s", c.Parent, c.Kind)
+		return fmt.Errorf("parent %s: this kernel has no %s; %s", c.Parent, c.Kind, moduleAdvice(c.Kind))
 	case errors.Is(err, unix.EBUSY):
 		return fmt.Errorf("parent %s is in use in another way, by a bridge, a bond, or sub-interfaces of another kind than %s; "+
 			"choose another parent", c.Parent, c.Kind)

@@ -75,7 +75,7 @@ func (l *Links) newParent(p datapath.Parent, d *datapath.Done) error {
 	}
 	switch err := l.change.create(want, data...); {
 	case errors.Is(err, unix.EOPNOTSUPP):
-		return fmt.Errorf("create %s: this kernel has no links of kind %s", p.Name, want.Kind)
+		return fmt.Errorf("create %s: this kernel has no links of kind %s; %s", p.Name, want.Kind, moduleAdvice(want.Kind))
 	case errors.Is(err, unix.EEXIST) && p.Lower != "":
 		return fmt.Errorf("create VLAN interface %s: %s has another one with VLAN ID %d; use that as the parent", p.Name, p.Lower, p.VLAN)
 	case errors.Is(err, unix.ENETDOWN):

@@ -111,6 +111,7 @@ func missingFeaturesHere() (list []Feature, err error) {
 			}
 		}
 	}
+	list = append(list, missingForRateLimits(h, below.Attrs().Index)...)
 	parts, err := missingNftablesHere()
 	if err != nil {
 		parts = []Feature{inetNAT}
