@@ -87,6 +87,11 @@ func TestDoctorNamesContainersOfRecreatedParent(t *testing.T) {
 	e.Must(t, "restart", "early", "web", "sidecar")
 	e.Sees(t, e.LAN.Client, "198.51.100.190:80", "early")
 	e.Sees(t, e.LAN.Client, "198.51.100.191:80", "web")
+
+	// A restart of its owner alone leaves a sidecar in the old network namespace.
+	e.Must(t, "restart", "web")
+	followDoctor(t, e, "container-cut-off", "sidecar")
+	e.Sees(t, e.LAN.Client, "198.51.100.191:81", "web")
 	wantRemedy(t, e, "container-cut-off", "")
 	wantLostEndpoints(t, e, 0)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/generatedname"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -76,7 +77,7 @@ func adviseOnOtherAddress(err *leases.OtherAddressError, container string, subne
 	case generatedname.Match(container):
 		return fmt.Errorf("use --ip %s, or run `docker start %s`: %w", err.Offered, container, err)
 	}
-	return fmt.Errorf("run `docker start %s`, or create the container again, and it gets %s: %w", container, err.Offered, err)
+	return fmt.Errorf("run `%s`, or create the container again, and it gets %s: %w", remedy.Start(container), err.Offered, err)
 }
 
 // adviseOnSilence adds what to do to the error that no DHCP server answered. Other errors stay as they are.

@@ -16,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/duid"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/ipam"
 )
 
@@ -101,17 +102,18 @@ func restartAdvice(status hoststatus.Host, addresses []netip.Addr) string {
 		}
 	}
 	var advice strings.Builder
-	var names []string
+	var containers []remedy.Container
 	for _, a := range addresses {
-		switch name := owners[a]; {
-		case name == "":
+		switch c := (remedy.Container{Name: owners[a]}); {
+		case c.Name == "":
 			fmt.Fprintf(&advice, "Restart the container at %s.\n", a)
-		case !slices.Contains(names, name):
-			names = append(names, name)
+		case !slices.Contains(containers, c):
+			containers = append(containers, c)
 		}
 	}
-	if len(names) > 0 {
-		fmt.Fprintf(&advice, "Next: docker restart %s\n", strings.Join(names, " "))
+	if len(containers) > 0 {
+		advice.WriteString("If a container was started with --rm, save its data first.\n")
+		fmt.Fprintf(&advice, "Next: %s\n", remedy.RestartAll(containers...))
 	}
 	return advice.String()
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -70,8 +71,8 @@ func openedNote(was, now string) string {
 func closedPortsNote(saved []status.KeptPorts, network string) (notes string) {
 	for _, k := range saved {
 		if k.Network == network && k.LostPolicy == "" {
-			notes += fmt.Sprintf("# %s of %s opens at its next start: run `docker restart %[2]s`, or `weft publish %[2]s %[1]s`\n",
-				strings.Join(k.Ports, " "), k.Container)
+			notes += fmt.Sprintf("# %s of %s opens at its next start: run `weft publish %[2]s %[1]s`, or %[3]s\n",
+				strings.Join(k.Ports, " "), k.Container, remedy.Restart(k.Container))
 		}
 	}
 	return notes

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -50,7 +51,7 @@ back whenever a container with this name starts on the network. Otherwise they e
 		case container.ID == "":
 			return fmt.Errorf("container %s: no such container; see docker ps", words[0])
 		case container.State.Status != "running" && container.State.Status != "paused":
-			return fmt.Errorf("container %s: not running; run docker start %[1]s first", container.Name)
+			return fmt.Errorf("container %s: not running; run %s first", container.Name, remedy.Start(container.Name))
 		}
 		req.AutomaticPools = automaticPools(ctx, e, container)
 		var a publish.Answer

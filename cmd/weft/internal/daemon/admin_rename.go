@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"strings"
+
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // rename handles `weft address rename`. The IPAM comes first, because it checks the names and may refuse.
@@ -25,7 +27,7 @@ func (p *components) rename(ctx context.Context, from, to string) (string, error
 		lines = append(lines, fmt.Sprintf("port %s is remembered for the next start of %s", port, to))
 	}
 	if needsRestart {
-		lines = append(lines, fmt.Sprintf("%s still runs as it started; type: docker restart %[1]s", to))
+		lines = append(lines, fmt.Sprintf("%s still runs as it started; type: %s", to, remedy.Restart(to)))
 	}
 	if len(lines) > 0 {
 		return strings.Join(lines, "\n"), nil

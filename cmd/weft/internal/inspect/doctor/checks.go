@@ -15,8 +15,8 @@ var checks = []func(Facts) []health.Finding{
 	checkDamagedPlugins, checkDamagedForwardRules, checkSavedRulesets, checkUnfinishedMoves,
 	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkPoliciesByCommand, checkPolicyRules,
 	checkLoopbackPorts, checkForwarding, checkIPv6Guard, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
-	checkFailedStarts, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
-	checkMissingIPv6Leases, checkCutOffContainers, checkResolvers, checkKernelVersion, checkUnknownPorts,
+	checkFailedStarts, checkCrashes, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
+	checkMissingIPv6Leases, checkCutOffContainers, checkSidecars, checkResolvers, checkKernelVersion, checkUnknownPorts,
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers, checkDisplacedContainers,
@@ -96,7 +96,14 @@ func (f Facts) containerAt(address string) string {
 
 func checkUnread(f Facts) (list []health.Finding) {
 	for _, why := range f.Unread {
-		list = append(list, health.Unchecked.Of("", "%s", why))
+		finding := health.Unchecked.Of("", "%s", why)
+		switch {
+		case strings.Contains(why, "not permitted"), strings.Contains(strings.ToLower(why), "permission denied"):
+			finding.Do = "run this as root on the host, not in a container"
+		case strings.Contains(why, "has no carrier"):
+			finding.Do = "connect that interface, and run weft doctor again"
+		}
+		list = append(list, finding)
 	}
 	return list
 }

@@ -22,22 +22,37 @@ func (f *Facts) ReadContainerFaults(ctx context.Context) error {
 	for _, p := range f.Plugins {
 		src.Hosts = append(src.Hosts, p.Host)
 	}
-	onWeft := func(e engine.Endpoint) bool {
-		_, ok := f.weftNetwork(e.Network)
-		return ok
-	}
 	f.faults = map[string]explain.Faults{}
+	f.autoRemove = map[string]bool{}
 	for _, c := range f.Engine.Containers {
-		if c.State.Status != "running" || !slices.ContainsFunc(c.Endpoints, onWeft) {
+		if !hasProcess(c) || !f.dependsOnWeft(c) {
 			continue
 		}
-		faults, err := explain.CheckContainer(ctx, src, c)
-		if err != nil {
+		if err := f.readFaultsOf(ctx, src, c); err != nil && !errors.Is(err, engine.ErrNotFound) {
 			return fmt.Errorf("check the interfaces of containers: %s: %w", c.Name, err)
 		}
-		f.faults[c.ID] = faults
 	}
 	return nil
+}
+
+func (f *Facts) readFaultsOf(ctx context.Context, src explain.Sources, c engine.Container) error {
+	details, err := f.Engine.Inspect(ctx, c.ID)
+	if err != nil {
+		return err
+	}
+	f.autoRemove[c.Name] = details.HostConfig.AutoRemove
+	if details.State.Paused || details.State.Pid == 0 {
+		return nil
+	}
+	if !isSidecar(c) {
+		f.faults[c.ID], err = explain.CheckContainer(ctx, src, details)
+		return err
+	}
+	stranded, err := f.isStranded(ctx, details)
+	if stranded {
+		f.strandedSidecars = append(f.strandedSidecars, c)
+	}
+	return err
 }
 
 // lacksNameserver reports whether the host's resolv.conf is missing, or names no server.
@@ -57,7 +72,7 @@ func checkCutOffContainers(f Facts) []health.Finding {
 		causes = append(causes, f.faults[c.ID].Interfaces...)
 	}
 	finding := health.ContainerCutOff.Of("", "%s", strings.Join(causes, "; "))
-	finding = finding.ForContainer(f.restartOrder(containers))
+	finding = finding.RestartingBy(f.restartAdvice(containerNames(containers)...))
 	if network := f.cutNetworkOf(containers); network != "" { // Without the parent, a restart leaves a container stopped.
 		finding = finding.Doing("first fix network %s, then: %s", network, finding.Do)
 	}
@@ -92,8 +107,9 @@ func checkResolvers(f Facts) []health.Finding {
 	if f.noNameserver { // A restart would not help, and a site without DNS may want it so.
 		code = health.HostResolverMissing
 	}
-	names := f.restartOrder(containers)
-	return []health.Finding{code.Of("", "%s", strings.ReplaceAll(names, " ", ", ")).ForContainer(names)}
+	names := containerNames(containers)
+	finding := code.Of("", "%s", strings.Join(names, ", "))
+	return []health.Finding{finding.RestartingBy(f.restartAdvice(names...))}
 }
 
 // containersWith returns the containers that have a fault, sorted by name.
@@ -108,20 +124,4 @@ func (f Facts) containersWith(fault func(explain.Faults) bool) (list []engine.Co
 	}
 	slices.SortFunc(list, func(a, b engine.Container) int { return strings.Compare(a.Name, b.Name) })
 	return list
-}
-
-// restartOrder returns the arguments of docker restart. Each container is followed by those that share its network
-// namespace, which would stay in the old one.
-func (f Facts) restartOrder(owners []engine.Container) string {
-	var names []string
-	for _, owner := range owners {
-		names = append(names, owner.Name)
-		for _, c := range f.Engine.Containers {
-			shares := c.SharesNetworkOf(owner)
-			if shares && c.State.Status == "running" {
-				names = append(names, c.Name)
-			}
-		}
-	}
-	return strings.Join(names, " ")
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // checkDisplacedContainers finds stopped containers whose address has become the fixed address of another.
@@ -16,7 +17,7 @@ func checkDisplacedContainers(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		for _, d := range p.DisplacedNames {
 			at := slices.IndexFunc(f.Engine.Containers, func(c engine.Container) bool { return c.Name == d.Name && c.State.Status != "running" })
-			if at < 0 {
+			if at < 0 || remedy.IsTask(d.Name) {
 				continue
 			}
 			c := f.Engine.Containers[at]

@@ -53,7 +53,7 @@ type Facts struct {
 	PortMaps map[string][]engine.Port
 	// EndpointOptions holds the options of the endpoints that may send from a whole subnet, by endpoint ID.
 	EndpointOptions map[string]map[string]string
-	// Stopped holds the details of the stopped containers that depend on weft, by container ID.
+	// Stopped holds the details of the stopped and restarting containers that depend on weft, by container ID.
 	Stopped map[string]engine.Container
 	// Unpinned lists the names of the containers that can lose their LAN addresses.
 	Unpinned []string
@@ -81,6 +81,12 @@ type Facts struct {
 	gatewayProbes map[string]gatewayProbe
 	// faults holds the results of ReadContainerFaults, by container ID.
 	faults map[string]explain.Faults
+	// autoRemove says which running containers have --rm, by name.
+	autoRemove map[string]bool
+	// strandedSidecars lists the containers that run in a network namespace that its owner has left.
+	strandedSidecars []engine.Container
+	// outOfRetries says which stopped containers have used up the retries of on-failure, by ID.
+	outOfRetries map[string]bool
 	// running and portReaders hold the results of ReadPortReaders.
 	running     []engine.Container
 	portReaders portreader.Readers

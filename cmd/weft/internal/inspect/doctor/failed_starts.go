@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // isWeft reports whether a network driver or an IPAM driver is one of the plugins.
@@ -41,18 +42,20 @@ func (f Facts) usesWeft(c engine.Container) bool {
 	})
 }
 
-// ReadLastStarts inspects the stopped containers that may depend on weft.
+// ReadLastStarts inspects the stopped and restarting containers that depend on weft.
 func (f *Facts) ReadLastStarts(ctx context.Context) error {
 	f.Stopped = map[string]engine.Container{}
+	f.outOfRetries = map[string]bool{}
 	var errs []error
 	for _, c := range f.Engine.Containers {
-		if c.State.Status != "exited" && c.State.Status != "created" {
-			continue
-		}
-		if !f.usesWeft(c) && !strings.HasPrefix(c.HostConfig.NetworkMode, "container:") {
+		down := slices.Contains([]string{"exited", "created", "restarting"}, c.State.Status)
+		if !down || !f.dependsOnWeft(c) {
 			continue
 		}
 		stopped, err := f.Engine.Inspect(ctx, c.ID)
+		if err == nil && stopped.HostConfig.RestartPolicy.Name == "on-failure" {
+			f.outOfRetries[c.ID], err = f.Engine.OutOfRetries(ctx, c.ID)
+		}
 		if errors.Is(err, engine.ErrNotFound) {
 			continue
 		}
@@ -100,32 +103,67 @@ func checkDetachedContainers(f Facts) (list []health.Finding) {
 		return nil
 	}
 	for _, c := range f.Engine.Containers {
-		if network, lost := f.lostNetwork(c); lost && !f.repairedWithProject(c) {
-			finding := health.ContainerDetached.Of("container "+c.Name, "%s", network).About(c.ID)
-			list = append(list, finding.Doing("docker network connect %s %s", network, c.Name))
+		network, lost := f.lostNetwork(c)
+		endedTask := remedy.IsTask(c.Name) && !hasProcess(c)
+		if !lost || endedTask || f.repairedWithProject(c) {
+			continue
 		}
+		finding := health.ContainerDetached.Of("container "+c.Name, "%s", network).About(c.ID)
+		finding = finding.Doing("docker network connect %s %s", network, c.Name)
+		if remedy.IsTask(c.Name) {
+			finding.Do = remedy.Restart(c.Name)
+		}
+		list = append(list, finding)
 	}
 	return list
 }
 
-// checkFailedStarts finds containers with a restart policy that are down because of weft.
+// startFailed reports whether a container has a restart policy, and its last start has failed.
+func (f Facts) startFailed(c engine.Container) bool {
+	stopped := f.Stopped[c.ID]
+	return stopped.Restarts() && stopped.State.Error != "" && !stopped.State.Running
+}
+
+// checkFailedStarts finds containers with a restart policy whose last start has failed, whatever the cause.
 func checkFailedStarts(f Facts) (list []health.Finding) {
 	if f.Engine == nil {
 		return nil
 	}
 	for _, c := range f.Engine.Containers {
-		stopped := f.Stopped[c.ID]
-		if !stopped.Restarts() || !f.causedByWeft(stopped.State.Error) {
+		owner, found := f.namespaceOwner(c)
+		startsWithOwner := found && c.SharesNetworkOf(owner) && f.startFailed(owner)
+		if !f.startFailed(c) || startsWithOwner {
 			continue
 		}
-		finding := health.StartFailed.Of("container "+c.Name, "%s", stopped.State.Error).About(c.ID)
+		finding := health.StartFailed.Of("container "+c.Name, "%s", f.Stopped[c.ID].State.Error).About(c.ID)
 		finding.Do = "docker start " + strings.Join(f.withDependents(c), " ")
 		if network, lost := f.lostNetwork(c); lost {
 			finding = finding.Doing("docker network connect %s %s && %s", network, c.Name, finding.Do)
 		} else if f.failedAtJoin(c) {
 			finding.Follows += "; if docker inspect lacks one of its networks, add that with docker network connect first"
 		}
+		if isSidecar(c) {
+			finding.Do = f.afterOwner(c, finding.Do)
+		}
 		list = append(list, finding)
+	}
+	return list
+}
+
+// checkCrashes finds containers with a restart policy that are down because their program fails.
+func checkCrashes(f Facts) (list []health.Finding) {
+	for id, c := range f.Stopped {
+		if c.State.ExitCode == 0 || f.startFailed(c) {
+			continue
+		}
+		finding := health.StartFailed.Of("container "+c.Name, "its program has ended with exit code %d", c.State.ExitCode).About(id)
+		switch {
+		case c.State.Restarting:
+			finding.Follows = "Docker starts it again, with growing pauses"
+			list = append(list, finding.Doing("look for the reason with `docker logs %s`", c.Name))
+		case f.outOfRetries[id]:
+			list = append(list, finding.Doing("look for the reason with `docker logs %s`; then: docker start %[1]s", c.Name))
+		}
 	}
 	return list
 }
@@ -135,8 +173,7 @@ func checkFailedStarts(f Facts) (list []health.Finding) {
 func (f Facts) withDependents(c engine.Container) []string {
 	names := []string{c.Name}
 	for _, o := range f.Engine.Containers {
-		shares := o.SharesNetworkOf(c)
-		if stopped := f.Stopped[o.ID]; shares && stopped.Restarts() && stopped.State.Error != "" {
+		if o.SharesNetworkOf(c) && f.startFailed(o) {
 			names = append(names, o.Name)
 		}
 	}

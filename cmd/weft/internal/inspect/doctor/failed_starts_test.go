@@ -33,7 +33,7 @@ func TestFailedStartsAndLostNetworksHaveCommands(t *testing.T) {
 		"refused":                {"lan", "lan", noLease, true, []string{start}},
 		"plugin disabled":        {"lan", "lan", "plugin weft:latest found but disabled", true, []string{start}},
 		"no restart policy":      {"lan", "lan", noLease, false, nil},
-		"another cause":          {"lan", "lan", "executable file not found", true, nil},
+		"another cause":          {"lan", "lan", "executable file not found", true, []string{start}},
 		"failed at Join":         {"lan", "", killed, true, []string{connect, connect + " && " + start}},
 		"lost one of two":        {"lan", "bridge", killed, false, []string{connect}},
 		"runs without a network": {"lan", "", "", false, []string{connect}},
@@ -49,7 +49,7 @@ func TestFailedStartsAndLostNetworksHaveCommands(t *testing.T) {
 		f.Engine.Containers = []engine.Container{{ID: "c2", Name: "sidecar", HostConfig: engine.HostConfig{NetworkMode: "container:c1"}}, web}
 		f.Stopped = map[string]engine.Container{
 			"c1": failedContainer(c.failure, c.restarts),
-			"c2": failedContainer("cannot join network namespace of a non running container", true),
+			"c2": failedContainer("cannot join network namespace of a non running container", c.restarts && c.failure != ""),
 		}
 		var got []string
 		for _, finding := range slices.Concat(checkDetachedContainers(f), checkFailedStarts(f)) {

@@ -28,7 +28,7 @@ func (f Facts) firewallOf(family record.Family) (w firewall) {
 	if family == record.IPv6 {
 		program, table, configured = "ip6tables", "ip6 ", f.EngineConfig.IP6Tables
 	}
-	w.managed = strings.HasPrefix(f.Backend, "nftables")
+	w.managed = strings.HasPrefix(f.Backend, "nftables") || f.engineFiltersByDefault(family)
 	for _, c := range f.Host.Forward {
 		if strings.HasPrefix(c.Program, program) {
 			w.ufw = w.ufw || len(c.UFW) > 0
@@ -49,6 +49,16 @@ func (f Facts) firewallOf(family record.Family) (w firewall) {
 		}
 	}
 	return w
+}
+
+// engineFiltersByDefault reports whether the engine's settings are known, and it manages a family's firewall unless they
+// forbid that. Its rules are no sure sign, because somebody may have flushed them.
+func (f Facts) engineFiltersByDefault(family record.Family) bool {
+	const ip6tablesSince = 27
+	if f.Engine == nil || f.EngineConfigError != "" {
+		return false
+	}
+	return family == record.IPv4 || f.Engine.MajorVersion() >= ip6tablesSince
 }
 
 // checkHostFirewall finds published ports that are open although the user expects the host's firewall to decide. It

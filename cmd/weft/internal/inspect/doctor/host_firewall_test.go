@@ -45,6 +45,7 @@ func TestPortsOpenDespiteHostFirewallAreReported(t *testing.T) {
 			f.Host.Forward[0].Engine = true
 			f.EngineConfig.IPTables.Off = true
 		}},
+		{"engine's rules are flushed", "", "", func(f *Facts) { f.EngineConfigError = "" }},
 		{"engine is down", "", "", func(f *Facts) { f.Engine = nil }},
 		{"closed by a policy", "", "", func(f *Facts) { f.Plugins[0].Policies = map[string]string{netA: "policy=closed"} }},
 		{"existing bridge", "plain bridge network", "", func(f *Facts) { f.Host.Links[0].Ours = false }},
@@ -55,6 +56,7 @@ func TestPortsOpenDespiteHostFirewallAreReported(t *testing.T) {
 		for option, want := range map[string]string{"": c.without, "true": c.with} {
 			f := hostWithUFW()
 			f.Plugins[0].Networks[0].Options = map[string]string{"host_firewall": option}
+			f.EngineConfigError = "unreadable" // so the rules tell what the engine does
 			c.change(&f)
 			if list := checkHostFirewall(f); (len(list) > 0) != (want != "") || !strings.Contains(fmt.Sprint(list), want) {
 				t.Errorf("%s, host_firewall=%s: found %v, want %q", c.name, option, list, want)

@@ -20,8 +20,10 @@ func checkResources(f Facts) (list []health.Finding) {
 		if p.Error != "" || p.Files.Limit == 0 { // the plugin's resources were not read
 			continue
 		}
-		if p.Bytes < minFreeBytes || p.Inodes < minFreeInodes {
-			list = append(list, health.SpaceLow.Of(p.Socket, "%d MiB and %d files are left", p.Bytes>>20, p.Inodes))
+		if p.Bytes < minFreeBytes {
+			list = append(list, health.SpaceLow.Of(p.Socket, "%d MiB are left", p.Bytes>>20))
+		} else if p.Inodes < minFreeInodes {
+			list = append(list, health.SpaceLow.Of(p.Socket, "%d inodes are left", p.Inodes))
 		}
 		if p.Files.Open > p.Files.Limit/2 { // the plugin reserves a quarter of the limit for connections, and a quarter for everything else
 			list = append(list, health.FilesLow.Of("", "%d of %d", p.Files.Open, p.Files.Limit))

@@ -9,10 +9,19 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // maxListed limits how many leftover objects one finding lists.
 const maxListed = 8
+
+// stopAdvice says how to get running containers off a network. A swarm would replace a stopped task.
+func stopAdvice(names []string) string {
+	if slices.ContainsFunc(names, remedy.IsTask) {
+		return "remove the services and stop the containers that use it (" + strings.Join(names, ", ") + ")"
+	}
+	return "docker stop " + strings.Join(names, " ")
+}
 
 // Left returns what remains on a host after weft was removed, in the order in which to remove it. files lists
 // weft's files that still exist.
@@ -25,12 +34,14 @@ func (f Facts) Left(files []string) Document {
 			if name != "weft" {
 				continue
 			}
+			finding := health.LeftBehind.Of("network "+n.Name, "Docker has it, with driver %s", n.Driver)
 			do := "docker network rm " + n.Name
 			if users := f.containersOn(n.ID); len(users) > 0 {
 				running = true
-				do = fmt.Sprintf("docker stop %s; %s", strings.Join(users, " "), do)
+				finding.Follows += "; save the data of containers with --rm first, because docker stop deletes them"
+				do = stopAdvice(users) + "; " + do
 			}
-			d.Findings = append(d.Findings, health.LeftBehind.Of("network "+n.Name, "Docker has it, with driver %s", n.Driver).Doing("%s", do))
+			d.Findings = append(d.Findings, finding.Doing("%s", do))
 		}
 	}
 	for _, p := range f.Plugins {

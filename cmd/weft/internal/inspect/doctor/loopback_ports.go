@@ -82,7 +82,7 @@ func checkLoopbackPorts(f Facts) (list []health.Finding) {
 		subject := "container " + e.container.Name
 		if len(open) > 0 {
 			x := health.LoopbackPortOpen.Of(subject, "%s", clipList(open)).About(e.ID)
-			list = append(list, x.Doing("docker restart %s", e.container.Name))
+			list = append(list, x.RestartingBy(f.restartAdvice(e.container.Name)))
 		}
 		if len(closed) > 0 && e.Gateway { // on an endpoint without the default route, another network serves these ports
 			list = append(list, health.LoopbackPortClosed.Of(subject, "%s", clipList(closed)).About(e.ID))

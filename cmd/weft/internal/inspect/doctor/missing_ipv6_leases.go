@@ -20,8 +20,8 @@ func checkMissingIPv6Leases(f Facts) (list []health.Finding) {
 				continue
 			}
 			finding := health.IPv6LeaseMissing.Of("container "+c.Name, "on network %s", e.NetworkName).About(c.ID)
-			list = append(list, finding.Doing("docker restart %s when the DHCPv6 server is back; "+
-				"if the LAN has a new prefix, create the network again with weft network create %s --lan --ipv6", c.Name, e.NetworkName))
+			list = append(list, finding.Doing("when the DHCPv6 server is back: %s; "+
+				"if the LAN has a new prefix, create the network again with weft network create %s --lan --ipv6", f.restartAdvice(c.Name), e.NetworkName))
 		}
 	}
 	return list

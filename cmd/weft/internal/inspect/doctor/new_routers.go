@@ -64,7 +64,7 @@ func checkNewRouters(f Facts) (list []health.Finding) {
 			finding := health.RouterChanged.Of(subject, "it has %s, and the router is %s", found.Present, found.New).About(id)
 			finding.Do = "weft network follow-router " + name + " on"
 			if len(containers) > 0 {
-				finding.Do += " && docker restart " + strings.Join(containers, " ")
+				finding.Do += " && " + f.restartAdvice(containers...)
 			}
 			list = append(list, finding)
 		}

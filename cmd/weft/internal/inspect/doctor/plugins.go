@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/release"
 )
 
@@ -28,23 +29,16 @@ func checkPlugins(f Facts) (list []health.Finding) {
 		if p.Error == "" {
 			p.MatchLostPolicies(f.networkNamesByID())
 			for _, x := range p.Findings() {
-				if name := f.container(x.ID); name != "" && x.Code == health.EndpointLost {
-					x = x.Doing("if the container runs: docker restart %s", name)
+				if name := cmp.Or(f.container(x.ID), f.containerAt(x.ID), x.Container); name != "" && f.Engine != nil {
+					x = x.RestartingBy(f.restartAdvice(name))
 				}
-				if name := f.container(x.ID); name != "" && x.Code == health.PortLost {
-					x = x.Doing("docker restart %s", name)
+				if x.Code == health.PluginFailed && p.DamagedFile() != "" {
+					x.Do = damagedStoreAdvice(p)
 				}
 				if name := f.container(x.ID); name != "" && x.Code == health.PortWithheld {
 					x.Do = strings.ReplaceAll(x.Do, " CONTAINER ", " "+name+" ")
 				}
-				if name := f.container(x.ID); name != "" && x.Code == health.AddressConflict {
-					x.Do = hoststatus.ResolveConflict(name)
-				}
-				if x.Code == health.GatewayOutdated {
-					x = x.ForContainer(f.container(x.ID))
-				}
 				if name := f.containerAt(x.ID); name != "" && (x.Code == health.LeaseRefused || x.Code == health.LeaseTrouble) {
-					x = x.ForContainer(name)
 					x.Subject = "address " + x.ID + " of " + name
 				}
 				if x.Code == health.SenderRefused && f.isEgressGateway(f.container(x.ID)) {
@@ -71,6 +65,13 @@ func checkPlugins(f Facts) (list []health.Finding) {
 		list = append(list, x)
 	}
 	return list
+}
+
+// damagedStoreAdvice has the file's path on the host. The plugin's error has the one in its own mount namespace.
+func damagedStoreAdvice(p Plugin) string {
+	path := filepath.Join(filepath.Dir(p.Socket), p.DamagedFile())
+	return "restore the file from a backup; or type `" + steps.Line("mv", path, path+".damaged") + "`, " +
+		"and once weft status works, `weft network restore`; for what that cannot bring back, see docs/install.md, Lost records"
 }
 
 // installed returns the names that an unresponsive plugin may have in the engine. If its socket does not identify

@@ -60,9 +60,11 @@ func replicaOf(t engine.SwarmTask) replica {
 	return replica{service: t.Service, slot: t.Slot}
 }
 
-// checkRefusedTasks finds the services with a replica that does not run, and whose last task weft has refused.
+// checkRefusedTasks finds the services with a replica that does not run, and whose last task has failed. Unless
+// weft has refused that, the swarm must be trying again: a task that runs only once may fail.
 func checkRefusedTasks(f Facts) (list []health.Finding) {
 	judged := map[replica]bool{}
+	retried := map[replica]bool{}
 	var ended []engine.SwarmTask
 	for _, t := range f.SwarmTasks {
 		switch t.Status.State {
@@ -70,12 +72,17 @@ func checkRefusedTasks(f Facts) (list []health.Finding) {
 			judged[replicaOf(t)] = true
 		case "complete", "shutdown", "failed", "rejected":
 			ended = append(ended, t)
+		default:
+			if isWanted(t) {
+				retried[replicaOf(t)] = true
+			}
 		}
 	}
 	slices.SortFunc(ended, func(a, b engine.SwarmTask) int { return b.CreatedAt.Compare(a.CreatedAt) })
 	reported := map[string]bool{}
 	for _, t := range ended {
-		if !judged[replicaOf(t)] && !reported[t.Service] && f.taskUsesWeft(t) && f.causedByWeft(t.Status.Err) {
+		failed := f.causedByWeft(t.Status.Err) || t.Status.Err != "" && retried[replicaOf(t)]
+		if !judged[replicaOf(t)] && !reported[t.Service] && f.taskUsesWeft(t) && failed {
 			list = append(list, health.TasksRefused.Of("service "+t.Service, "%s", t.Status.Err))
 			reported[t.Service] = true
 		}

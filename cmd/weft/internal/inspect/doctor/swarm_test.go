@@ -79,7 +79,7 @@ func TestUnallocatedNetworkGetsOnlyItsOwnRefusal(t *testing.T) {
 	}
 }
 
-func TestTasksAreReportedWhileWeftKeepsThemDown(t *testing.T) {
+func TestTasksAreReportedWhileTheyAreDown(t *testing.T) {
 	f := swarmNodeFacts()
 	task := func(network string, age time.Duration, state, err string) engine.SwarmTask {
 		x := engine.SwarmTask{Service: "web", Slot: 1, CreatedAt: f.Now.Add(-age), DesiredState: "running"}
@@ -101,6 +101,7 @@ func TestTasksAreReportedWhileWeftKeepsThemDown(t *testing.T) {
 		"another driver": {[]engine.SwarmTask{task("ingress", time.Minute, "new", "")}, ""},
 		"refused":        {[]engine.SwarmTask{refused, refused, task("green", 0, "ready", "")}, health.TasksRefused},
 		"runs again":     {[]engine.SwarmTask{refused, task("green", 0, "running", "")}, ""},
+		"keeps crashing": {[]engine.SwarmTask{task("green", time.Minute, "failed", "non-zero exit"), task("green", 0, "ready", "")}, health.TasksRefused},
 		"crashed later":  {[]engine.SwarmTask{refused, task("green", 0, "failed", "non-zero exit")}, ""},
 	} {
 		f.SwarmTasks = c.tasks

@@ -18,12 +18,8 @@ type Faults struct {
 }
 
 // CheckContainer runs the checks of a sender that need no receiver. It sends nothing. A container that stops, restarts
-// or changes its networks meanwhile has no faults.
-func CheckContainer(ctx context.Context, src Sources, c engine.Container) (Faults, error) {
-	before, err := src.Engine.Inspect(ctx, c.ID)
-	if err != nil || before.State.Pid == 0 {
-		return Faults{}, unlessRemoved(err)
-	}
+// or changes its networks meanwhile has no faults. before is the engine's description of the running container.
+func CheckContainer(ctx context.Context, src Sources, before engine.Container) (Faults, error) {
 	faults, readErr := src.readFaults(ctx, before)
 	if errors.Is(readErr, os.ErrNotExist) { // The process has ended, and the engine may not know yet.
 		return Faults{}, nil
@@ -31,7 +27,7 @@ func CheckContainer(ctx context.Context, src Sources, c engine.Container) (Fault
 	if readErr == nil && len(faults.Interfaces) == 0 && !faults.NoResolver {
 		return Faults{}, nil
 	}
-	after, err := src.Engine.Inspect(ctx, c.ID)
+	after, err := src.Engine.Inspect(ctx, before.ID)
 	if err != nil || before.State.Pid != after.State.Pid || !reflect.DeepEqual(before.Endpoints, after.Endpoints) {
 		return Faults{}, unlessRemoved(err)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // readGatewayFlows reads what the egress gateway tracks from the sender to the receiver.
@@ -40,7 +41,7 @@ func (w *pathCheck) checkGatewayFlows() {
 	why := fmt.Sprintf("a running flow began before the egress gateway %s had its NAT rule, so only new flows are masqueraded", name)
 	do := w.zoneRemedy()
 	if probe.Zone != 0 {
-		do = fmt.Sprintf("docker restart %s; it must set its conntrack zone after its MASQUERADE rule (docs/egress.md)", name)
+		do = remedy.Restart(name) + "; it must set its conntrack zone after its MASQUERADE rule (docs/egress.md)"
 	}
 	w.block(name, cause{StaleFlow, name, why, do})
 }

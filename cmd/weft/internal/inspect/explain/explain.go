@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // pathCheck records the steps along the path until one blocks the packet. Each check method adds steps.
@@ -133,7 +134,7 @@ func (w *pathCheck) checkRunning() {
 			return
 		}
 		if s.Kind == Container && s.State != "running" {
-			w.block(s.Name, cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), "docker start " + s.Name})
+			w.block(s.Name, cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), remedy.Start(s.Name)})
 			return
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // containerCause returns why the name of a container, which answers at an address, does not lead there.
@@ -49,7 +50,7 @@ func (l *lookup) containerCause(receiver *engine.Container, at netip.Addr) cause
 		c.do = fmt.Sprintf("write %s.NETWORK, or rename one of the two", l.name)
 	default:
 		c.why += fmt.Sprintf("%s from Docker's DNS server", l.Status)
-		c.do = fmt.Sprintf("docker restart %s; a firewall in it must keep Docker's NAT rules for %s", sender, embeddedDNS)
+		c.do = fmt.Sprintf("%s; a firewall in it must keep Docker's NAT rules for %s", remedy.Restart(sender), embeddedDNS)
 	}
 	return c
 }
@@ -95,7 +96,7 @@ func (l *lookup) settingsCause() cause {
 	switch {
 	case l.noResolver:
 		c.why += ", which started while the host had no DNS server"
-		c.do = "once the host's /etc/resolv.conf has a nameserver: docker restart " + sender
+		c.do = "once the host's /etc/resolv.conf has a nameserver: " + remedy.Restart(sender)
 	case l.queriesWeft():
 		c.do = "check the name, and the servers in the host's /etc/resolv.conf, which weft asks for other names; weft logs"
 	case len(l.weftServers()) > 0 && l.Status == stubresolver.NotFound:

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // checkSender checks that the sender has an interface, an address and a route.
@@ -50,24 +52,20 @@ func (w *pathCheck) checkInterface(s Side) {
 	switch {
 	case !ok:
 		w.block(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("no interface in %s has its address %s on network %s", s.Name, s.Addr, e.NetworkName),
-			restartCommand(s)})
+			remedy.Restart(s.Name)})
 	case !l.Up:
-		w.block(s.Name, cause{LinkDown, s.Name, fmt.Sprintf("interface %s in %s is down", l.Name, s.Name), restartCommand(s)})
+		w.block(s.Name, cause{LinkDown, s.Name, fmt.Sprintf("interface %s in %s is down", l.Name, s.Name), remedy.Restart(s.Name)})
 	default:
 		w.pass(s.Name, "has %s on interface %s, which is up", s.Addr, l.Name)
 	}
 }
-
-// restartCommand returns the command that recreates a container's interfaces and routes. The container keeps its
-// addresses and names.
-func restartCommand(s Side) string { return "docker restart " + s.Name }
 
 // routeRemedy returns the remedy for a container or this host that lacks a route.
 func routeRemedy(s Side) string {
 	if s.Kind == ThisHost {
 		return "check the host's routes and its default gateway: ip route, or ip -6 route"
 	}
-	return restartCommand(s)
+	return remedy.Restart(s.Name)
 }
 
 // checkNextHop checks that the next hop answers ARP or neighbor discovery.

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // Code names a kind of finding. It is stable: metrics, alerts and scripts use it.
@@ -46,6 +48,8 @@ type Finding struct {
 	Compose string `json:"compose,omitempty"`
 	// VNI limits an address in ID to one overlay network, unless it is 0.
 	VNI uint32 `json:"-"`
+	// Container names the container with whose restart the remedy ends, if any.
+	Container string `json:"-"`
 }
 
 // Of returns a finding of this kind.
@@ -66,9 +70,19 @@ func (f Finding) Doing(format string, args ...any) Finding {
 
 // ForContainer puts a container's name, if it is known, into a remedy that ends with its restart.
 func (f Finding) ForContainer(name string) Finding {
-	const restart = "docker restart "
-	if before, _, ok := strings.Cut(f.Do, restart); ok && name != "" {
-		f.Do = before + restart + name
+	if name == "" || !strings.Contains(f.Do, restart) {
+		return f
+	}
+	f.Container = name
+	return f.RestartingBy(remedy.Restart(name))
+}
+
+const restart = "docker restart "
+
+// RestartingBy replaces the restart at the end of the remedy.
+func (f Finding) RestartingBy(advice string) Finding {
+	if before, _, ok := strings.Cut(f.Do, restart); ok {
+		f.Do = before + advice
 	}
 	return f
 }

@@ -526,8 +526,8 @@ var kinds = map[Code]Kind{
 	},
 	KernelLacks: {
 		Severity: Note, Title: "missing in this kernel",
-		Follows: "networks that need it are refused; all others work",
-		Do:      "if you need it, install the package with your kernel's modules",
+		Follows: "networks and containers that need it are refused; all others work",
+		Do:      "if you need it, install the package with your kernel's modules, such as Ubuntu's linux-modules-extra",
 	},
 	KernelOld: {
 		Severity: Note, Title: "this kernel is too old for some features",
@@ -649,8 +649,8 @@ var kinds = map[Code]Kind{
 		Do:      "weft address rename OLD NEW",
 	},
 	StartFailed: {
-		Severity: Warning, Title: "a container with a restart policy could not start",
-		Follows: "it stays down after the cause is gone, because Docker does not try again",
+		Severity: Warning, Title: "a container with a restart policy is down",
+		Follows: "it stays down after the cause is gone, because Docker does not try again; to leave it down, use docker update --restart no",
 		Do:      "docker start CONTAINER",
 	},
 	ARPUnannounced: {
@@ -679,7 +679,7 @@ var kinds = map[Code]Kind{
 		Do:      "once the leader's plugin runs: " + retryAllocation,
 	},
 	TasksRefused: {
-		Severity: Warning, Title: "a service's tasks fail to start because of weft",
+		Severity: Warning, Title: "a service's tasks fail",
 		Follows: "the service has fewer tasks than it should",
 		Do:      "fix the cause in the error; docker service ps --no-trunc SERVICE shows the node",
 	},
@@ -786,6 +786,6 @@ var kinds = map[Code]Kind{
 	Unchecked: {
 		Severity: Warning, Title: "not everything could be checked",
 		Follows: "something may be wrong that is not listed here",
-		Do:      "run this as root on the host, not in a container",
+		Do:      "remove the cause that the message names, and run weft doctor again",
 	},
 }

@@ -14,14 +14,8 @@ func (d Host) addressConflicts() (findings []health.Finding) {
 			name := container(e, d.Holders())
 			subject := cmp.Or(name, "endpoint "+terminal.Short(e.ID))
 			finding := health.AddressConflict.Of(subject, "%s has answered for %s", c.MAC, c.Address).About(e.ID)
-			finding.Do = ResolveConflict(cmp.Or(name, "CONTAINER"))
-			findings = append(findings, finding)
+			findings = append(findings, finding.ForContainer(name))
 		}
 	}
 	return findings
-}
-
-// ResolveConflict returns the advice for a container whose address a device has too.
-func ResolveConflict(container string) string {
-	return "give the device another address, or the container (--ip, or weft address reserve); then: docker restart " + container
 }

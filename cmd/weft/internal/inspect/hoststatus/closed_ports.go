@@ -19,10 +19,7 @@ func (d Host) closedPorts() (findings []health.Finding) {
 		name := container(e, d.Holders())
 		subject := cmp.Or(name, "endpoint "+terminal.Short(e.ID))
 		finding := health.PortLost.Of(subject, "%s", strings.Join(e.ClosedPorts, ", ")).About(e.ID)
-		if name != "" {
-			finding = finding.Doing("docker restart %s", name)
-		}
-		findings = append(findings, finding)
+		findings = append(findings, finding.ForContainer(name))
 	}
 	return findings
 }

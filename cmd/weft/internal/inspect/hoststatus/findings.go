@@ -21,7 +21,7 @@ func (d Host) Findings() []health.Finding {
 	list := []health.Finding{}
 	add := func(f health.Finding) { list = append(list, f) }
 	if d.Phase == Failed {
-		add(health.PluginFailed.Of("", "%s", d.Error))
+		add(d.pluginFailed())
 	}
 	for _, l := range d.Failing {
 		add(health.TaskEnded.Of("", "%s", l))
@@ -76,7 +76,7 @@ func (d Host) Findings() []health.Finding {
 	}
 	for _, e := range d.Endpoints {
 		if e.State == "lost" {
-			add(health.EndpointLost.Of("endpoint "+terminal.Short(e.ID), "%s", e.Link).About(e.ID))
+			add(health.EndpointLost.Of("endpoint "+terminal.Short(e.ID), "%s", e.Link).About(e.ID).ForContainer(e.Container))
 		}
 	}
 	var holders *Holders // holders is computed lazily: metrics are scraped every few seconds, and seldom need container names

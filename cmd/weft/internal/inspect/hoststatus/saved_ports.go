@@ -44,7 +44,7 @@ func (d Host) policyLost(k status.KeptPorts) (f health.Finding, ok bool) {
 	n := d.Networks[at]
 	f = policyLostOn(n, k.LostPolicy, k.LostPolicyOf)
 	f.Detail = fmt.Sprintf("%s of %s stays closed", strings.Join(k.Ports, " "), k.Container)
-	return f.Doing("%s && docker restart %s", f.Do, k.Container), true
+	return f.Doing("%s && docker restart CONTAINER", f.Do).ForContainer(k.Container), true
 }
 
 // networkPolicyLost returns the finding for a recreated network that lacks the policy of the removed one, unless a

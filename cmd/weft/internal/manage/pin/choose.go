@@ -10,6 +10,7 @@ import (
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/report"
@@ -120,7 +121,7 @@ func (p *Plan) addressesToUnpin(c engine.Container, networks []status.Network) (
 func (p *Plan) planPins(ctx context.Context, c engine.Container, networks []status.Network) error {
 	present := addressesOf(c, networks, pinnableAddresses)
 	if len(present) == 0 && len(p.options.Containers) > 0 {
-		return fmt.Errorf("container %s: has no address while it is stopped; first type: docker start %[1]s", c.Name)
+		return fmt.Errorf("container %s: has no address while it is stopped; first type: %s", c.Name, remedy.Start(c.Name))
 	}
 	if len(present) == 0 {
 		p.notef("The container %s is left out: it has no address while it is stopped.", c.Name)

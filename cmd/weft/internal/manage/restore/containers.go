@@ -12,6 +12,7 @@ import (
 	"github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -58,9 +59,9 @@ func (c Container) failed(err error) string {
 		return c.Clash
 	}
 	if errors.Is(err, plugin.ErrInterfaceGone) {
-		return fmt.Sprintf("container %s: %v; if it still runs, type docker restart %[1]s", c.Name, err)
+		return fmt.Sprintf("container %s: %v; if it still runs, type %s", c.Name, err, remedy.Restart(c.Name))
 	}
-	return fmt.Sprintf("container %s: %v; it runs on; repeat this command, or type docker restart %[1]s", c.Name, err)
+	return fmt.Sprintf("container %s: %v; it runs on; repeat this command, or type %s", c.Name, err, remedy.Restart(c.Name))
 }
 
 // adopt requests a running container's addresses, and has the driver recreate its endpoint record.

@@ -7,12 +7,14 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // Lost returns the engine's networks that use the plugin as network or IPAM driver, oldest first. plugin is the
 // plugin's name in the engine. The Restorer skips what the plugin still knows.
 func Lost(ctx context.Context, e *engine.Engine, plugin string) (list []Network, err error) {
 	known := map[string]engine.Container{}
+	autoRemove := map[string]bool{}
 	for _, n := range e.Networks {
 		if n.ConfigOnly || n.Driver != plugin && n.IPAM.Driver != plugin {
 			continue
@@ -32,6 +34,7 @@ func Lost(ctx context.Context, e *engine.Engine, plugin string) (list []Network,
 					}
 				}
 				r := known[c.ID]
+				autoRemove[c.Name] = r.HostConfig.AutoRemove
 				if i := slices.IndexFunc(r.Endpoints, func(o engine.Endpoint) bool { return o.ID == ep.ID }); i >= 0 {
 					ep = r.Endpoints[i]
 				}
@@ -42,7 +45,7 @@ func Lost(ctx context.Context, e *engine.Engine, plugin string) (list []Network,
 		if n.Scope == "swarm" && len(x.Containers) == 0 {
 			continue // the engine itself creates a swarm network when its first container starts on this node
 		}
-		x.findClashes()
+		x.findClashes(autoRemove)
 		list = append(list, x)
 	}
 	slices.SortStableFunc(list, func(a, b Network) int { return a.Created.Compare(b.Created) })
@@ -50,8 +53,8 @@ func Lost(ctx context.Context, e *engine.Engine, plugin string) (list []Network,
 }
 
 // findClashes sets Container.Clash for containers with the same address. Only one of two such containers can be
-// restored, and restarting the other would release the restored container's address.
-func (n Network) findClashes() {
+// restored, and restarting the other would release the restored container's address. autoRemove says which names have --rm.
+func (n Network) findClashes(autoRemove map[string]bool) {
 	at := map[netip.Addr]int{}
 	for i, c := range n.Containers {
 		for _, a := range c.addrs() {
@@ -66,6 +69,14 @@ func (n Network) findClashes() {
 			}
 			say := fmt.Sprintf("containers %s and %s have the same address, %s; type docker stop %[1]s %[2]s, then docker start %[1]s %[2]s",
 				first.Name, second.Name, a.Addr())
+			if remedy.IsTask(first.Name) || remedy.IsTask(second.Name) {
+				say = fmt.Sprintf("containers %s and %s have the same address, %s; type docker stop %[1]s %[2]s, then %[4]s; %[5]s",
+					first.Name, second.Name, a.Addr(), remedy.Start(first.Name), remedy.Start(second.Name))
+			}
+			if autoRemove[first.Name] || autoRemove[second.Name] {
+				say = fmt.Sprintf("containers %s and %s have the same address, %s; save their data, because a stop deletes a container with --rm; "+
+					"then stop both, and run them again in this order", first.Name, second.Name, a.Addr())
+			}
 			if second.isStatic(a.Addr()) {
 				say = fmt.Sprintf("containers %s and %s have the same address, %s; create one of them again with another one",
 					first.Name, second.Name, a.Addr())

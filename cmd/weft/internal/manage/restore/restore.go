@@ -16,6 +16,7 @@ import (
 
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/tenant"
 )
 
@@ -188,12 +189,12 @@ func (r *Restorer) restoreRecords(ctx context.Context, d Driver, n Network) (res
 		res.Running++
 		gateway, _ := netip.ParseAddr(c.Gateway4) // A container may have none.
 		if err := d.AdoptGateway(ctx, n.ID, c.ID, gateway); err != nil {
-			res.Failed = append(res.Failed, fmt.Sprintf("container %s: %v; then type docker restart %[1]s", c.Name, err))
+			res.Failed = append(res.Failed, fmt.Sprintf("container %s: %v; then type %s", c.Name, err, remedy.Restart(c.Name)))
 		}
 		changed, err := d.Publish(ctx, plugin.ProgramExternalRequest{NetworkID: n.ID, EndpointID: c.ID, Options: options}, c.Exit)
 		if err != nil {
 			res.Failed = append(res.Failed, fmt.Sprintf("container %s: %v; the container runs on without its ports that were closed; "+
-				"then type docker restart %[1]s", c.Name, err))
+				"then type %s", c.Name, err, remedy.Restart(c.Name)))
 		}
 		for _, line := range changed {
 			res.Changed = append(res.Changed, fmt.Sprintf("container %s: %s", c.Name, line))
