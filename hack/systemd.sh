@@ -16,8 +16,8 @@ set -euo pipefail
 [ $# -gt 1 ] || { echo "usage: hack/systemd.sh DIR COMMAND [ARG...]" >&2; exit 2; }
 shared=$(cd "$1" && pwd)
 shift
+cgroup=$(findmnt -nfo TARGET -t cgroup2)/weft-systemd-$$ || { echo "hack/systemd.sh: needs a mount of cgroup2" >&2; exit 1; }
 work=$(mktemp -d) pid=
-cgroup=$(findmnt -nfo TARGET -t cgroup2)/weft-systemd-$$
 finish() {
 	[ -z "$pid" ] || { kill -9 "$pid" && wait "$pid"; } 2>/dev/null || true
 	for _ in $(seq 50); do # the kernel takes a moment

@@ -22,6 +22,11 @@ exit 1
 	if err := os.WriteFile(filepath.Join(dir, "docker"), []byte(docker), 0o700); err != nil {
 		t.Fatal(err)
 	}
+	// The script's PATH has only this directory, so that it cannot fall back to the machine's docker.
+	bash, err := exec.LookPath("bash")
+	if err != nil {
+		t.Fatal(err)
+	}
 	for name, says := range map[string]string{
 		"host-2.lan":               "host1: its engine does not answer",
 		"tcp://198.51.100.66:2375": "not a host name",
@@ -29,8 +34,8 @@ exit 1
 		"root@host2":               "not a host name",
 	} {
 		log := filepath.Join(t.TempDir(), "log")
-		c := exec.Command("../../contrib/rollout.sh", "registry.lan/weft:1.0.0", "SECRET=hunter2")
-		c.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "LOG=" + log, "NODE=" + name}
+		c := exec.Command(bash, "../../contrib/rollout.sh", "registry.lan/weft:1.0.0", "SECRET=hunter2")
+		c.Env = []string{"PATH=" + dir, "LOG=" + log, "NODE=" + name}
 		out, err := c.CombinedOutput()
 		if err == nil || !strings.Contains(string(out), says) {
 			t.Errorf("%q: %v, %s", name, err, out)

@@ -121,7 +121,8 @@ func (e *tunnelEnd) ping(t *testing.T, to string) {
 func capture(t *testing.T, ns *netnstest.NS, filter string) (heard func(least int, texts ...string) string) {
 	t.Helper()
 	tcpdump := netnstest.Program(t, "tcpdump")
-	file := filepath.Join(t.TempDir(), "heard")
+	// The file has text, but AppArmor's profile lets tcpdump write to /dev/shm only with such a suffix.
+	file := filepath.Join(t.TempDir(), "heard.pcap")
 	cmd := ns.Start("sh", "-c", "exec "+tcpdump+" --immediate-mode -l -n -e -i eth0 '"+filter+"' >"+file+" 2>&1")
 	waittest.For(t, "tcpdump listens", func() error {
 		if out := read(t, file); !strings.Contains(out, "listening") {

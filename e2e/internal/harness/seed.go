@@ -11,8 +11,6 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-
-	"golang.org/x/sys/unix"
 )
 
 // seeds has prepared data roots, keyed by the engine's file system. Each contains the image and the plugin, not yet
@@ -99,16 +97,4 @@ func (v version) seed(tb testing.TB) (string, error) {
 	}
 	seeds.dirs[v.Root] = dir
 	return dir, os.Rename(e.Data(), dir)
-}
-
-// memory returns a directory in memory for this run's files, because engines and plugins wait for a
-// disk many times a second. It returns "", which means the usual place, if there is too little
-// memory or the user has set a directory.
-func memory() string {
-	const dir, need = "/dev/shm", 3 << 30
-	var fs unix.Statfs_t
-	if os.Getenv("TMPDIR") != "" || unix.Statfs(dir, &fs) != nil || fs.Type != unix.TMPFS_MAGIC || fs.Bavail*uint64(fs.Bsize) < need {
-		return ""
-	}
-	return dir
 }

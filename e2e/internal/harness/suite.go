@@ -49,8 +49,7 @@ func runSuite(m *testing.M) (code int, err error) {
 	if err := enterMountNamespace(); err != nil {
 		return 1, err
 	}
-	// The path must be short, because unix socket paths have at most 107 bytes.
-	if Suite.Dir, err = os.MkdirTemp(memory(), "we"); err != nil {
+	if Suite.Dir, err = makeRunDirectory(); err != nil {
 		return 1, err
 	}
 	defer func() {

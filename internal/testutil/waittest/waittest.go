@@ -21,12 +21,14 @@ import (
 // maxParallel is how many tests run at once.
 const maxParallel = 8
 
+const sharedMemory = "/dev/shm"
+
 // Run is m.Run with more parallel tests than processors, unless -parallel is set. Temporary files are in memory,
 // unless TMPDIR is set or the run measures something: that many concurrent writers would wait for the disk longer
-// than a call may take.
+// than a call may take. They also stay on the disk if /dev/shm is noexec, as in a container: some are programs.
 func Run(m *testing.M) int {
 	flag.Parse()
-	if os.Getenv("TMPDIR") == "" && flag.Lookup("test.bench").Value.String() == "" {
+	if os.Getenv("TMPDIR") == "" && flag.Lookup("test.bench").Value.String() == "" && allowsExec(sharedMemory) {
 		if dir, remove := Memory(); dir != "" {
 			defer remove()
 			_ = os.Setenv("TMPDIR", dir) // Setenv cannot fail for a path.
@@ -38,11 +40,18 @@ func Run(m *testing.M) int {
 	return m.Run()
 }
 
+// allowsExec reports whether dir exists on a mount without the option noexec.
+func allowsExec(dir string) bool {
+	var fs syscall.Statfs_t
+	err := syscall.Statfs(dir, &fs)
+	return err == nil && fs.Flags&syscall.MS_NOEXEC == 0 // ST_NOEXEC has the same value.
+}
+
 // Memory creates a directory in memory, and returns it with a function that deletes it. dir is empty if that is not
 // possible. The name is short, because a socket's path is limited to 107 bytes. Directories of killed runs are
 // deleted first.
 func Memory() (dir string, remove func()) {
-	return claimDirectory("/dev/shm")
+	return claimDirectory(sharedMemory)
 }
 
 // claimDirectory is [Memory] in the directory root.
