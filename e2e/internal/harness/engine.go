@@ -215,10 +215,5 @@ func (e *Engine) printLog(tb testing.TB) {
 		}
 	}
 	tb.Logf("end of the daemon's log:\n%s", strings.Join(lines[max(0, len(lines)-40):], "\n"))
-	if keep := os.Getenv("E2E_LOGS"); keep != "" {
-		name := strings.ReplaceAll(tb.Name(), "/", "_") + "_" + e.Name + ".log"
-		if err := errors.Join(os.MkdirAll(keep, 0o755), os.WriteFile(filepath.Join(keep, name), b, 0o644)); err != nil {
-			tb.Log(err)
-		}
-	}
+	e.keepLog(tb, b)
 }

@@ -83,6 +83,7 @@ func (l *ManagedLAN) Boot(tb testing.TB, name string, manager Manager) *ManagedH
 	tb.Cleanup(func() {
 		if tb.Failed() {
 			h.printState(tb)
+			h.keepJournal(tb)
 		}
 		h.powerOff()
 	})
@@ -196,4 +197,14 @@ func (h *ManagedHost) printState(tb testing.TB) {
 		tb.Log(err)
 	}
 	tb.Logf("state of %s:\n%s", h.Name, out)
+}
+
+func (h *ManagedHost) keepJournal(tb testing.TB) {
+	tb.Helper()
+	journal, err := h.Run("journalctl")
+	if err != nil {
+		tb.Log(err)
+		return
+	}
+	h.machine.keepLog(tb, []byte(journal))
 }
