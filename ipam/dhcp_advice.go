@@ -45,7 +45,9 @@ func adviseStatic(refusal error, a netip.Addr) error {
 }
 
 func adviseOnRefusedMAC(refusal error, a netip.Addr, mac [6]byte) error {
-	return fmt.Errorf("MAC address %s: %w; else reserve the address for it on the server, or change --ip", macText(mac), adviseStatic(refusal, a))
+	return fmt.Errorf("MAC address %s: %w; if the container ran on another host, run `weft address forget %s` there "+
+		"(networks with --ipam-opt client_id=mac do not need that); if the server has no reservation for it, add one, or run "+
+		"`weft address static %[3]s` for an address outside its range, or change --ip", macText(mac), refusal, a)
 }
 
 // adviseOnIdleLeases names the idle leases in the error that no DHCP server answered: a full server is silent too.

@@ -53,6 +53,7 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	p.mu.Lock()
 	old, lease, unconfirmed := l.Station, l.Lease, l.Unconfirmed()
 	ownMAC := cmp.Or(l.OwnMAC, old.MAC)
+	fixed := l.Explicit || p.ReservedFor(a) != "" && p.ReservedFor(a) == leases.NameOf(l.Key)
 	l.EndpointOptions = t
 	i.slotClientIDs.put(p.Prefix, p.Requester(a), t)
 	t = t.Over(p.Options.DHCPOptionsFor(leases.NameOf(l.Key)))
@@ -72,7 +73,11 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 		return nil
 	}
 	if a.Is4() && !unconfirmed {
-		if lease, err = p.leases.Change(ctx, old, s, lease); err != nil {
+		client := s
+		if fixed {
+			client = insisting(s)
+		}
+		if lease, err = p.leases.Change(ctx, old, client, lease); err != nil {
 			return i.explainFailedChange(p, l.Key, err)
 		}
 	}
@@ -86,6 +91,13 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	}
 	p.mu.Unlock()
 	return p.leases.Put(ctx, l)
+}
+
+// insisting returns a client that requests its address despite another offer. It is for a fixed address that has
+// already been probed.
+func insisting(client dhcp.Identity) dhcp.Identity {
+	client.Insist = func() bool { return true }
+	return client
 }
 
 // explainFailedChange adds what to type, if the server has another address for the MAC address of a client's endpoint.

@@ -74,7 +74,7 @@ func (p *pool) requestPending(ctx context.Context, l *leases.Lease, client dhcp.
 	if reflect.DeepEqual(client, l.Station) {
 		return dhcp.Lease{}, l.Cause()
 	}
-	got, err := p.leases.AcquirePending(ctx, client, l.Lease.Address.Addr())
+	got, err := p.leases.AcquirePending(ctx, insisting(client), l.Lease.Address.Addr())
 	if errors.Is(err, dhcp.ErrRefused) {
 		return got, adviseOnRefusedMAC(err, l.Lease.Address.Addr(), client.MAC)
 	}

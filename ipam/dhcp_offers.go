@@ -23,7 +23,12 @@ func (i *IPAM) ask(ctx context.Context, q *leaseRequest, want netip.Addr) (netip
 	defer cancel(nil)
 	liftLimit := q.limitOfferWait(ctx, cancel)
 	defer liftLimit()
-	got, err := p.leases.Acquire(exchange, q.record.Station, want, func(offer dhcp.Lease) error {
+	client := q.record.Station
+	if q.rules.Fixed().IsValid() {
+		// The server may offer another address because a device has answered its ping, and yet grant this one.
+		client.Insist = func() bool { return i.checkConflict(exchange, p, q.addressRequest, want) == nil }
+	}
+	got, err := p.leases.Acquire(exchange, client, want, func(offer dhcp.Lease) error {
 		liftLimit()
 		q.refuse()
 		i.releaseOffer(ctx, q) // release the previous offer, if any

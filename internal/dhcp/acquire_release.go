@@ -87,7 +87,7 @@ func (c *Client) Acquire(ctx context.Context, link string, s Identity, want neti
 // AcquireAfter is Acquire, but it calls first with the offer before it requests the address. The caller can then record
 // the lease: the server considers the address leased before its reply arrives here. If first returns an error, nothing
 // is leased, and with ErrNoOffer another offer is requested. If a server refuses its own offer, first is called again
-// with the next offer.
+// with the next offer. For an address that is granted without an offer ([Identity.Insist]), it is called afterwards.
 func (c *Client) AcquireAfter(ctx context.Context, link string, s Identity, want netip.Addr, within netip.Prefix, first func(Lease) error) (Lease, error) {
 	if want.IsValid() && !within.Contains(want) && (within.IsValid() || want.Is6()) {
 		return Lease{}, fmt.Errorf("DHCP on %s: the requested address %s is outside %s", link, want, within)
@@ -103,6 +103,9 @@ func (c *Client) AcquireAfter(ctx context.Context, link string, s Identity, want
 		offer, err := x.best(want)
 		if err != nil && s.Running && want.Is4() {
 			return x.requestDespitePingCheck(ctx, s, want, err, first)
+		}
+		if err != nil && s.Insist != nil && want.Is4() {
+			return x.requestDespiteOffer(ctx, s, want, err, first)
 		}
 		if err != nil {
 			return Lease{}, err

@@ -34,6 +34,9 @@ type Identity struct {
 	Idle bool `json:"-"`
 	// Running marks a client whose container already has the requested address, and so answers a server's ping check.
 	Running bool `json:"-"`
+	// Insist is set only if the user has typed the requested IPv4 address. It is called if the server offers another, and
+	// reports whether to send a DHCPREQUEST all the same.
+	Insist func() bool `json:"-"`
 }
 
 // DUID returns the DUID of a host with this UUID (RFC 6355).

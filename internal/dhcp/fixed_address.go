@@ -1,0 +1,38 @@
+package dhcp
+
+import (
+	"context"
+	"errors"
+	"net/netip"
+)
+
+// requestDespiteOffer requests an IPv4 address from a server that has offered another, if [Identity.Insist] agrees. Kea
+// offers a client its previous address even after a release, but grants any free one. Unless the server grants the
+// address, the error is that of the offer.
+//
+// record is called only after the DHCPACK, so that no crash leaves a record of an address that may be another device's.
+//
+// Upstream: seen on Kea 2.6.3 (not 2.2.0).
+func (x *exchange) requestDespiteOffer(ctx context.Context, s Identity, a netip.Addr, offerErr error, record func(Lease) error) (Lease, error) {
+	refusal, ok := errors.AsType[*refusalError](offerErr)
+	if !ok || !s.Insist() {
+		return Lease{}, offerErr
+	}
+	// Some servers ignore a request outside their range, and the caller needs time for its next step.
+	s.Patience = x.waits[0]
+	next, err := x.client.open(ctx, x.link, s, x.within, false)
+	if err != nil {
+		return Lease{}, offerErr
+	}
+	defer next.close()
+	wanted := Lease{Address: hostPrefix(a), Server: refusal.reply.Server}
+	l, err := next.roundTrip(request, wanted, next.replyTo(wanted, true))
+	if err != nil {
+		return Lease{}, offerErr
+	}
+	if err := record(l); err != nil {
+		_ = next.send(next.unconfirmedSenders(), release, l) // if this fails, the lease expires
+		return Lease{}, err
+	}
+	return l, nil
+}
