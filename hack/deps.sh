@@ -24,7 +24,7 @@ need=(busybox-static ca-certificates conntrack curl dnsmasq-base docker-registry
 command -v dockerd >/dev/null || need+=(docker.io) # any engine will do
 if [ "$tier" != test ]; then
 	need+=(avahi-daemon bird2 chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
-		frr ipvsadm isc-dhcp-server kea-dhcp4-server kea-dhcp6-server libc6-dev minisign prometheus
+		frr ipvsadm isc-dhcp-server libc6-dev minisign prometheus
 		miniupnpc openvswitch-switch qemu-system-x86 rootlesskit rpm runit-helper slirp4netns systemd tinc ufw
 		e2fsprogs ipset radvd socat uidmap wireguard-go wireguard-tools xz-utils)
 fi
@@ -34,8 +34,9 @@ for p in "${need[@]}"; do
 	dpkg-query -W -f '${Status}' "$p" 2>/dev/null | grep -q 'ok installed' || missing+=("$p")
 done
 # download fetches packages that only test hosts install: here, they would start
-# Neutron, or take over this machine's DNS.
+# Neutron, or take over this machine's DNS. Kea is from another release of Debian.
 download() {
+	[ "$tier" = test ] || "$(dirname "$0")/kea.sh" >/dev/null
 	[ "$tier" = test ] || "$(dirname "$0")/neutron.sh" >/dev/null
 	[ "$tier" = nightly ] || return 0
 	"$(dirname "$0")/traefik.sh" >/dev/null || echo "hack/deps.sh: no Traefik, which the e2e lanes of make nightly need" >&2
@@ -74,8 +75,7 @@ apt-get install -q -y --no-install-recommends "${missing[@]}"
 download
 # The packages of these have them start at the next boot.
 declare -A service=([docker-registry]=docker-registry [etcd-server]=etcd [firewalld]=firewalld
-	[ipvsadm]=ipvsadm [isc-dhcp-server]=isc-dhcp-server [kea-dhcp4-server]=kea-dhcp4-server
-	[kea-dhcp6-server]=kea-dhcp6-server [prometheus]=prometheus [tinc]=tinc
+	[ipvsadm]=ipvsadm [isc-dhcp-server]=isc-dhcp-server [prometheus]=prometheus [tinc]=tinc
 	[avahi-daemon]=avahi-daemon [bird2]=bird [frr]=frr [openvswitch-switch]=openvswitch-switch)
 for p in "${missing[@]}"; do
 	if [[ -n ${service[$p]:-} && -d /run/systemd/system ]]; then

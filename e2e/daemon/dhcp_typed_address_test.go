@@ -14,9 +14,9 @@ func TestTypedAddressWinsOverIdleLeaseAtEachServer(t *testing.T) {
 	for _, kind := range []dhcptest.Kind{dhcptest.Dnsmasq, dhcptest.ISC, dhcptest.Kea, dhcptest.Udhcpd} {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
-			const first, second = "10.77.0.150", "10.77.0.160"
+			const first, second, third = "10.77.0.150", "10.77.0.160", "10.77.0.170"
 			l := newLAN(t)
-			dhcptest.Start(t, kind, l.router, l.config)
+			server := dhcptest.Start(t, kind, l.router, l.config)
 			l.start()
 			pool, _, _ := l.pool("10.77.0.0/24", `"dhcp":"lan0"`)
 			l.want("the first name", l.request(pool, first, "pihole"), first+"/24")
@@ -28,6 +28,36 @@ func TestTypedAddressWinsOverIdleLeaseAtEachServer(t *testing.T) {
 				return
 			}
 			l.want("another address", l.request(pool, second, "adguard"), second+"/24")
+			l.release(pool, second)
+			l.mustRun("address", "reserve", "adguard", third)
+			l.want("a reservation", l.request(pool, "", "adguard"), third+"/24")
+			granted(t, server, 1)
 		})
 	}
+}
+
+// With client_id=mac, the server learns only at CreateEndpoint that it knows the client by another address.
+func TestChosenMACGetsAnotherTypedAddress(t *testing.T) {
+	t.Parallel()
+	const mac = "02:00:00:00:00:33"
+	l := newLAN(t)
+	server := dhcptest.Start(t, dhcptest.Kea, l.router, l.config)
+	pool := l.startWithNetwork(`"dhcp":"lan0","client_id":"mac"`)
+	l.want("the first address", l.runOnce(pool, "pihole", "10.77.0.150", mac), "")
+	l.mustRun("address", "forget", "pihole")
+	granted(t, server, 0)
+	l.want("another name and address", l.runOnce(pool, "adguard", "10.77.0.160", mac), "")
+}
+
+// The server would grant the device's address, and the container would lose its own.
+func TestDevicesAddressIsNotRequestedDespiteOffer(t *testing.T) {
+	t.Parallel()
+	const own, printer = "10.77.0.150", "10.77.0.160"
+	l := newLAN(t)
+	dhcptest.Start(t, dhcptest.Kea, l.router, l.config)
+	l.router.Exec("ip", "address", "add", printer+"/32", "dev", "lo")
+	pool := l.startWithNetwork(`"dhcp":"lan0"`)
+	l.want("its own address", l.runOnce(pool, "wiki", own, ""), "")
+	l.contains("a mistyped address", l.runOnce(pool, "wiki", printer, ""), "used on the LAN")
+	l.want("without --ip", l.request(pool, "", "wiki"), own+"/24")
 }

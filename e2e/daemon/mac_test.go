@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
@@ -85,7 +86,7 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 		gone(id, a)
 		before := a
 		a = l.request(pool, "", "")
-		if a != before && k != dhcptest.Kea { // Kea forgets released addresses.
+		if a != before {
 			t.Fatalf("made again: %s, before %s", a, before)
 		}
 	}
@@ -105,6 +106,9 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	l.want("asked for with the MAC address", refusal, "")
 	leasedTo(a, known)
 	gone(id, a)
+	if k == dhcptest.Kea {
+		time.Sleep(1100 * time.Millisecond) // it frees a released address only in the next second
+	}
 	a = l.request(pool, "", "nas")
 	_, refusal = endpoint(a, known)
 	l.contains("a name's first start", refusal, "run `docker start nas`")

@@ -315,8 +315,8 @@ func TestReleaseFreesTheAddress(t *testing.T) {
 					n.Fatal(err)
 				}
 				n.wantFree(l.Address.Addr())
-				if n.kind == dhcptest.Udhcpd {
-					return // within a second of the release, udhcpd offers another address, which is allowed
+				if n.kind == dhcptest.Udhcpd || n.kind == dhcptest.Kea {
+					time.Sleep(offerOver) // they free the address only in the next second
 				}
 				if again := n.acquire(identity(2), l.Address.Addr()); again.Address != l.Address {
 					n.Errorf("after its release %s is not to be had: %s", l.Address, again.Address)

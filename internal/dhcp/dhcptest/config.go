@@ -157,7 +157,7 @@ func (s *Server) kea(six bool) []string {
 		if c.MTU != 0 {
 			option("interface-mtu", fmt.Sprint(c.MTU))
 		}
-		if r := c.routes(); len(r) > 0 { // Kea in Debian 12 has no name for option 121
+		if r := c.routes(); len(r) > 0 {
 			options = append(options, object{"code": 121, "space": "dhcp4", "csv-format": false, "data": hex.EncodeToString(r)})
 		}
 	}

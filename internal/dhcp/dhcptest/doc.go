@@ -6,7 +6,7 @@
 // links and addresses belong to the test. It is never imported outside tests.
 //
 // If a server is not installed, the test fails; hack/deps.sh installs them (Debian: dnsmasq-base,
-// isc-dhcp-server, kea-dhcp4-server, kea-dhcp6-server, busybox-static).
+// isc-dhcp-server, busybox-static), and has hack/kea.sh unpack the Kea of Debian 13.
 //
 // Start with [Start]; [Server.Leases] returns the leases as the server itself has them.
 package dhcptest

@@ -2,6 +2,7 @@ package dhcptest
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"net/netip"
 	"os"
@@ -80,18 +81,25 @@ type Server struct {
 func Start(tb testing.TB, k Kind, ns Namespace, cfg Config) *Server {
 	tb.Helper()
 	s := &Server{tb: tb, kind: k, ns: ns, cfg: cfg, dir: tb.TempDir()}
-	program := string(k)
-	if k == Kea {
-		program = map[bool]string{false: "kea-dhcp4", true: "kea-dhcp6"}[cfg.Subnet.Addr().Is6()]
-	}
-	if k == Udhcpd {
-		program = "busybox"
-	}
-	s.args = []string{s.install(program)}
+	s.args = []string{s.install(s.program())}
 	s.configure()
 	tb.Cleanup(s.end)
 	s.Resume()
 	return s
+}
+
+// program returns the name or the path of the server's program.
+func (s *Server) program() string {
+	switch s.kind {
+	case Kea:
+		cache := cmp.Or(os.Getenv("WEFT_CACHE"), "/var/cache/weft")
+		name := map[bool]string{false: "kea-dhcp4", true: "kea-dhcp6"}[s.cfg.Subnet.Addr().Is6()]
+		return filepath.Join(cache, "kea-trixie/bin", name) // see hack/kea.sh
+	case Udhcpd:
+		return "busybox"
+	default:
+		return string(s.kind)
+	}
 }
 
 // configure writes the server's files and sets its arguments.
@@ -125,7 +133,7 @@ func (s *Server) Change(change func(*Config)) {
 func (s *Server) install(program string) string {
 	s.tb.Helper()
 	path := netnstest.Program(s.tb, program)
-	to := filepath.Join(s.dir, program)
+	to := filepath.Join(s.dir, filepath.Base(program))
 	// Copy in another process: if this process wrote the file, a child forked meanwhile would keep it open for writing,
 	// and the program could not be run.
 	if out, err := exec.Command("cp", path, to).CombinedOutput(); err != nil {
@@ -139,7 +147,8 @@ func (s *Server) Resume() {
 	s.tb.Helper()
 	s.cmd = exec.Command(s.args[0], s.args[1:]...)
 	s.cmd.Stdout, s.cmd.Stderr = &s.log, &s.log
-	s.cmd.Env = append(os.Environ(), "KEA_PIDFILE_DIR="+s.dir, "KEA_LOCKFILE_DIR="+s.dir)
+	// Kea refuses a lease file outside its data directory.
+	s.cmd.Env = append(os.Environ(), "KEA_DHCP_DATA_DIR="+s.dir, "KEA_PIDFILE_DIR="+s.dir, "KEA_LOCKFILE_DIR="+s.dir)
 	var err error
 	if s.done, err = waittest.Start(s.cmd, s.ns.Do); err != nil {
 		s.tb.Fatalf("start %s: %v", s.kind, err)
