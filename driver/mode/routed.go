@@ -60,7 +60,9 @@ func (r Routed) Network(n record.Network) datapath.State {
 	}
 	s.Rules = []datapath.Rule{{Table: record.RoutingTable(n.ID)}, {Link: br.Name, Table: n.Options.RouteTable, Idle: true}}
 	for _, sub := range n.Subnets {
-		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetRoutedNets, Net: sub.Pool, Link: br.Name})
+		s.Elements = append(s.Elements,
+			datapath.Element{Set: datapath.SetRoutedNets, Net: sub.Pool, Link: br.Name},
+			datapath.Element{Set: datapath.SetRoutedSubnets, Net: sub.Pool})
 	}
 	return s
 }

@@ -175,7 +175,8 @@ func Of(unclaimed datapath.State, links ...string) datapath.State {
 		}
 	}
 	for _, e := range unclaimed.Elements {
-		if e.Set == datapath.SetAttached && x.links[e.Link] {
+		// The addresses of these links do not tell their containers' subnets.
+		if (e.Set == datapath.SetAttached || e.Set == datapath.SetRoutedNets) && x.links[e.Link] {
 			x.subnets = append(x.subnets, e.Net)
 		}
 	}

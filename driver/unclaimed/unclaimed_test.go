@@ -1,6 +1,7 @@
 package unclaimed
 
 import (
+	"net/netip"
 	"testing"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -27,5 +28,17 @@ func TestObjectsOfUnrecordedTunnelStayWithIt(t *testing.T) {
 	}
 	if got := Of(left, "wfx2"); got.String() != lost.String() {
 		t.Errorf("with the tunnel go:\n%s", got)
+	}
+}
+
+func TestSubnetOfUnrecordedRoutedNetworkGoesWithItsBridge(t *testing.T) {
+	subnet := netip.MustParsePrefix("10.1.0.0/24")
+	lost := datapath.State{
+		Bridges:  []datapath.Bridge{{Name: "wfb1", Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.1/32")}}},
+		Elements: []datapath.Element{{Set: datapath.SetRoutedNets, Net: subnet, Link: "wfb1"}, {Set: datapath.SetRoutedSubnets, Net: subnet}},
+	}
+	left, _ := Split(lost, nil)
+	if got := Of(left, "wfb1"); got.String() != lost.String() {
+		t.Errorf("with the bridge go:\n%s", got)
 	}
 }

@@ -104,6 +104,9 @@ const SetHostFirewall Set = "host_firewall"
 // all ports of the containers on its bridge.
 const SetRoutedNets Set = "routed_nets"
 
+// SetRoutedSubnets (Net) has the subnets of SetRoutedNets, for the rules that older kernels need before routing.
+const SetRoutedSubnets Set = "routed_subnets"
+
 // SetDNS (Link, Net) has the bridges of networks with dns=true, and their gateway addresses. Queries that arrive on
 // such a bridge for DNSPort of its gateway reach the socket at DNSListenPort.
 const SetDNS Set = "dns"

@@ -85,7 +85,7 @@ func (f *Firewall) Namespace() int { return f.ns.fd() }
 // nothing: see Renew for those of another version. restored receives the elements of rebuilt tables and
 // must not block. It may be nil.
 func NewFirewall(log logrus.FieldLogger, table string, restored func([]datapath.Element)) (*Firewall, error) {
-	rs, err := ruleset.New(table, ruleset.Support{Sockets: true, IPsec: true, Frames: true, Writes: true})
+	rs, err := ruleset.New(table, ruleset.FullSupport)
 	if err != nil {
 		return nil, fmt.Errorf("nft tables %s: %w", table, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/google/nftables"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
@@ -13,7 +14,12 @@ import (
 // probeSupportLocked finds out which nftables features the kernel has, and leaves out the rules that need missing
 // ones.
 func (f *Firewall) probeSupportLocked(deadline time.Time) (err error) {
-	all := ruleset.Support{Sockets: true, IPsec: true, Frames: true, Writes: true}
+	all := ruleset.FullSupport
+	fibErr := f.probeForwardFIBLocked(deadline)
+	if transient(fibErr) {
+		return fibErr
+	}
+	all.ForwardFIB = fibErr == nil
 	if err := f.probeLocked(deadline, all); err == nil {
 		return f.useLocked(all)
 	} else if transient(err) {
@@ -43,6 +49,7 @@ func (f *Firewall) probeSupportLocked(deadline time.Time) (err error) {
 	if err != nil {
 		return err
 	}
+	support.ForwardFIB = all.ForwardFIB
 	f.noWrites = !support.Writes
 	return f.useLocked(support)
 }
@@ -59,10 +66,28 @@ func (f *Firewall) useLocked(support ruleset.Support) (err error) {
 
 // probeLocked returns an error if the kernel lacks one of the features. It leaves nothing behind.
 func (f *Firewall) probeLocked(deadline time.Time, support ruleset.Support) error {
+	return f.runProbeLocked(deadline, support.Probe)
+}
+
+// probeForwardFIBLocked returns an error if the kernel looks up no reverse path in the forward hook. That takes two
+// transactions, because the kernel checks the hooks only of rules that remain at the end of one.
+func (f *Firewall) probeForwardFIBLocked(deadline time.Time) error {
+	t := &nftables.Table{Name: "probe." + f.rs.Name, Family: nftables.TableFamilyINet}
+	if err := f.runProbeLocked(deadline, func(c *nftables.Conn) { ruleset.ProbeForwardFIB(c, t) }); err != nil {
+		return err
+	}
+	return f.runProbeLocked(deadline, func(c *nftables.Conn) {
+		c.AddTable(t) // another program may have flushed the ruleset meanwhile
+		c.DelTable(t)
+	})
+}
+
+// runProbeLocked runs one transaction.
+func (f *Firewall) runProbeLocked(deadline time.Time, queue func(*nftables.Conn)) error {
 	if err := f.dialLocked(); err != nil {
 		return err
 	}
-	support.Probe(f.conn)
+	queue(f.conn)
 	err := f.flushLocked(deadline)
 	if err != nil {
 		f.closeSocketLocked()

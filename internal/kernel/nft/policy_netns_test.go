@@ -36,6 +36,7 @@ func policySample() []datapath.Element {
 			datapath.Element{Set: datapath.SetOutsideDefault, Net: anyHost[i], Link: "wfa", Class: 4},
 			datapath.Element{Set: datapath.SetFrameZoneDefault, Net: anyHost[i], Link: "p1", Class: 4},
 			datapath.Element{Set: datapath.SetRoutedNets, Net: net, Link: "wfa"},
+			datapath.Element{Set: datapath.SetRoutedSubnets, Net: net},
 			datapath.Element{Set: datapath.SetShutIn, Net: a},
 			datapath.Element{Set: datapath.SetShutOut, Class: 0x12ff, Net: a},
 			datapath.Element{Set: datapath.SetFrameRemote, Link: "vx", Net: a, Class: 0x1234},

@@ -65,7 +65,7 @@ var featureTable = [featureCount]struct {
 	{featureHostFirewall, "host_firewall", []datapath.Set{datapath.SetHostFirewall}},
 	{featureSNAT, "snat", []datapath.Set{datapath.SetSNAT, datapath.SetReply}},
 	{featureMultihomed, "multihomed", []datapath.Set{datapath.SetOtherSubnets}},
-	{featureRouted, "routed", []datapath.Set{datapath.SetRoutedNets, datapath.SetRoutedMember}},
+	{featureRouted, "routed", []datapath.Set{datapath.SetRoutedNets, datapath.SetRoutedSubnets, datapath.SetRoutedMember}},
 	{featureOverlay, "overlay", []datapath.Set{datapath.SetTunnels, datapath.SetMembers}},
 	{featureEncryption, "encryption", []datapath.Set{datapath.SetEncrypted, SetEncrypting}},
 	{featureRelay, "relay", []datapath.Set{datapath.SetRelay, datapath.SetRelayed, datapath.SetRelayAs, datapath.SetDirect, datapath.SetDirectPort}},

@@ -30,7 +30,7 @@ func TestRulesGiveExpectedVerdictsForPacketCases(t *testing.T) {
 // allRules returns the rule set for a kernel that supports everything.
 func allRules(t *testing.T) *Tables {
 	t.Helper()
-	rs, err := New("weft", Support{Sockets: true, IPsec: true, Frames: true, Writes: true})
+	rs, err := New("weft", FullSupport)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -87,7 +87,7 @@ func repliesThroughShim() (rs []Rule) {
 }
 
 // toBridge returns the rules for packets to containers on weft's bridges.
-func toBridge() []Rule {
+func toBridge(support Support) []Rule {
 	rs := []Rule{
 		// Accept known connections, and those to published ports.
 		in("to_bridge", ctBits(expr.CtKeySTATE, expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), goTo("ok")),
@@ -95,7 +95,7 @@ func toBridge() []Rule {
 		// Drop packets from a network without ICC, to itself and to other networks.
 		in("to_bridge", isIn("bridges", iif), isNotIn("pass", iif, iif), drop()),
 	}
-	rs = append(rs, fromRoutedNets()...)
+	rs = append(rs, fromRoutedNets(support)...)
 	// The next rules accept packets from everyone, including other networks on this host. For networks of other
 	// programs, such as the engine's, their owner decides first (see Hook).
 	for _, v6 := range families {

@@ -9,7 +9,7 @@ import (
 
 // hostFirewall returns the rules for networks with host_firewall=true. Packets of clients outside pass weft's checks as
 // usual, but get no mark. So weft's rules in FORWARD do not accept them, and the host's own rules decide.
-func hostFirewall() []Rule {
+func hostFirewall(support Support) []Rule {
 	markAsUsual := verdict(expr.VerdictReturn)
 	rs := []Rule{
 		// Established connections to these networks get no early accept.
@@ -27,7 +27,7 @@ func hostFirewall() []Rule {
 		member := isIn(suffix("routed_nets", v6), saddr(v6), oif)
 		rs = append(rs,
 			// A client may forge the address of a container: to_bridge checks no reverse path for published ports.
-			in("host_decides", family(v6), member, failsReversePath(), clearAcceptMark(), verdict(expr.VerdictAccept)),
+			in("host_decides", family(v6), member, mayBeForged(support, v6, daddr(v6)), clearAcceptMark(), verdict(expr.VerdictAccept)),
 			// A routed network's containers on other hosts are not outside.
 			in("host_decides", family(v6), member, markAsUsual),
 		)

@@ -162,7 +162,7 @@ func policyVerdicts(chain string, rules datapath.Set, name func(string) string, 
 
 // policies returns the policy rules of the table inet weft. Forwarded packets that are neither from nor to the bridge
 // of a network with a policy pass at once.
-func policies() []Rule {
+func policies(support Support) []Rule {
 	accept, policed := verdict(expr.VerdictAccept), string(datapath.SetPoliced)
 	rs := []Rule{
 		in("policies", isIn(policed, oif), goTo("both_policies")),
@@ -200,7 +200,7 @@ func policies() []Rule {
 			in("from_host", reply, isByte(l4proto, proto), is(sport, port(53)), accept))
 	}
 	for _, v6 := range families {
-		rs = append(rs, policiesOf(v6)...)
+		rs = append(rs, policiesOf(support, v6)...)
 	}
 	// The kernel derives the priority of a packet that it forwards from the type of service (rt_tos2priority).
 	tos := func(bits byte) []expr.Any {
@@ -218,7 +218,7 @@ func policies() []Rule {
 
 // policiesOf returns the policy rules for one address family. The packet's priority holds the class of the container's
 // peer, because nft cannot use the result of one map in the key of the next.
-func policiesOf(v6 bool) []Rule {
+func policiesOf(support Support, v6 bool) []Rule {
 	ip, from, to := family(v6), saddr(v6), daddr(v6)
 	name := func(s string) string { return suffix(s, v6) }
 	member, outside := name(string(datapath.SetMember)), name(string(datapath.SetOutside))
@@ -239,7 +239,7 @@ func policiesOf(v6 bool) []Rule {
 		// (zone) that contains it.
 		in(name("asked_by"), within, ip, priorityFrom(member, from), goTo(name("asked"))),
 		// A container on another host of a routed network has its class only on the link to which its route leads.
-		in(name("asked_by"), ip, priorityFrom(remote, oif, from), failsReversePath(), drop()),
+		in(name("asked_by"), ip, priorityFrom(remote, oif, from), mayBeForged(support, v6, from), drop()),
 		in(name("asked_by"), ip, priorityFrom(remote, oif, from), goTo(name("asked"))),
 		// The client is outside the network.
 		in(name("asked_by"), ip, priorityFrom(outside, from, oif), goTo(name("asked"))),

@@ -3,13 +3,13 @@ package ruleset
 import "golang.org/x/sys/unix"
 
 // fromRoutedNets returns the rules for packets to a routed network from its containers on other hosts.
-func fromRoutedNets() (rs []Rule) {
+func fromRoutedNets(support Support) (rs []Rule) {
 	for _, v6 := range families {
 		member := isIn(suffix("routed_nets", v6), saddr(v6), oif)
 		rs = append(rs,
 			// Packets from a routed network's own addresses reach all ports, but only if they arrive on the link to
 			// which the route to their source leads.
-			in("to_bridge", family(v6), member, failsReversePath(), drop()),
+			in("to_bridge", family(v6), member, mayBeForged(support, v6, daddr(v6)), drop()),
 			in("to_bridge", family(v6), member, goTo("ok")),
 		)
 	}

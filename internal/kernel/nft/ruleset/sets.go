@@ -112,6 +112,7 @@ func setDefs() []Set {
 			Set{Set: datapath.SetOpen, v6: v6, Key: []field{fieldLink}},
 			Set{Set: datapath.SetRouted, v6: v6, Key: []field{fieldLink}},
 			Set{Set: datapath.SetRoutedNets, v6: v6, Key: []field{fieldSubnet, fieldLink}},
+			Set{Set: datapath.SetRoutedSubnets, v6: v6, Key: []field{fieldSubnet}},
 			Set{Set: datapath.SetExposed, v6: v6, Key: []field{fieldHost, fieldProto, fieldPort}},
 			Set{Set: datapath.SetTrusted, v6: v6, Key: []field{fieldLink, fieldHost, fieldProto, fieldPort}},
 			Set{Set: datapath.SetMasquerade, v6: v6, Key: []field{fieldSubnet}},

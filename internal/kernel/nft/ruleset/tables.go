@@ -52,17 +52,21 @@ func New(name string, support Support) (*Tables, error) {
 		onlyWith(featureEgressGateway, egressContainer()),
 		unrouted(),
 		onlyWith(featurePortsOnly, portsOnly()),
-		hostFirewall(),
+		hostFirewall(support),
 		onlyWith(featureBridge, establishedFirst(datapath.GroupOfTable(name))),
-		forward(), toBridge(), fromBridge(),
+		forward(), toBridge(support), fromBridge(),
 		onlyWith(featureLAN, hostAccess(support.IPsec)),
 		onlyWith(featureGuard, guard()),
 		postrouting(), noRedirects(),
 		onlyWith(featureLAN, nameResponses()),
-		onlyWith(featurePolicy, policies()),
+		onlyWith(featurePolicy, policies(support)),
 		onlyWith(featurePolicy|featureSharedSubnets, sharedNetworkPolicy()),
 		onlyWith(featureEgressAllow, egressAllow()),
 	)
+	if !support.ForwardFIB {
+		rs.Chains = append(rs.Chains, earlyReversePathChain(t))
+		rs.Rules = append(rs.Rules, onlyWith(featureRouted, earlyReversePath())...)
+	}
 	if support.Sockets {
 		rs.Rules = append(rs.Rules, remotePorts()...)
 	}

@@ -9,7 +9,7 @@ import (
 
 // Only packets to a port that a container on a remote host publishes reach nft_socket.
 func TestSocketLookupRunsOnlyForRemotePorts(t *testing.T) {
-	rs, err := New("weft", Support{true, true, true, true})
+	rs, err := New("weft", FullSupport)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,9 +20,15 @@ type Case struct {
 }
 
 // ReadCases parses testdata/FAMILY.cases.
-func (t Table) ReadCases(tb testing.TB) (cases []Case) {
+func (t Table) ReadCases(tb testing.TB) []Case {
 	tb.Helper()
-	file := "testdata/" + t.Family + ".cases"
+	return t.readCases(tb, t.casesFile())
+}
+
+func (t Table) casesFile() string { return "testdata/" + t.Family + ".cases" }
+
+func (t Table) readCases(tb testing.TB, file string) (cases []Case) {
+	tb.Helper()
 	var common []element
 	chain := ""
 	for n, line := range strings.Split(string(must(os.ReadFile(file))), "\n") {
@@ -74,11 +80,11 @@ func (t Table) runCase(c Case, chain string) (steps []string, verdict string) {
 	return m.steps, verdict
 }
 
-// Cases runs the cases in testdata/FAMILY.cases, and fails if a chain has none.
-func (t Table) Cases(tb testing.TB) {
+// CasesOf runs the cases in a file, and returns the chains in which they start.
+func (t Table) CasesOf(tb testing.TB, file string) map[string]bool {
 	tb.Helper()
 	tested := map[string]bool{}
-	for _, c := range t.ReadCases(tb) {
+	for _, c := range t.readCases(tb, file) {
 		tested[c.Chain] = true
 		reportPanic(tb, c.where, func() {
 			steps, verdict := t.runCase(c, c.Chain)
@@ -87,6 +93,13 @@ func (t Table) Cases(tb testing.TB) {
 			}
 		})
 	}
+	return tested
+}
+
+// Cases runs the cases in testdata/FAMILY.cases, and fails if a chain has none.
+func (t Table) Cases(tb testing.TB) {
+	tb.Helper()
+	tested := t.CasesOf(tb, t.casesFile())
 	for _, c := range t.Chains {
 		if !tested[c.Name] {
 			tb.Errorf("testdata/%s.cases: chain %s has no case", t.Family, c.Name)
