@@ -32,7 +32,7 @@ import (
 func soak() bool { return os.Getenv("WEFT_SOAK") != "" }
 
 func TestMain(m *testing.M) {
-	if os.Getenv("WEFT_MIRROR") != "" {
+	if os.Getenv("WEFT_GOSSIP_MIRROR") != "" {
 		mirror()
 		return
 	}
@@ -369,7 +369,7 @@ func TestGossipWaitsForBindAddress(t *testing.T) {
 func mirror() {
 	log := logrus.New()
 	table := cluster.NewTable("id-1", testGrace)
-	bind := netip.MustParseAddrPort(os.Getenv("WEFT_MIRROR"))
+	bind := netip.MustParseAddrPort(os.Getenv("WEFT_GOSSIP_MIRROR"))
 	g, err := New(Config{
 		Table: table, Name: "host-1", Log: log,
 		Bind: bind.Addr(), Port: bind.Port(), Peers: []string{os.Getenv("WEFT_PEER")},
@@ -404,7 +404,7 @@ func TestGossipSuspendedHostRejoinsAndCatchesUp(t *testing.T) {
 	y := w.run(t, w.host(2, c.Bind.String()))
 	other := &node{Gossip: &Gossip{id: "id-1"}, addr: w.addr()}
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), "WEFT_MIRROR="+netip.AddrPortFrom(other.addr, w.port).String(), "WEFT_PEER="+c.Bind.String())
+	cmd.Env = append(os.Environ(), "WEFT_GOSSIP_MIRROR="+netip.AddrPortFrom(other.addr, w.port).String(), "WEFT_PEER="+c.Bind.String())
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
