@@ -40,7 +40,7 @@ ALL        := WEFT_TEST_ALL=1
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
 build test test-all: export GOGC := 400
 
-.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-all nightly nightly-lanes everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site guarantees older-engines engine released soak vm vm-test boot fuzz lint bench bench-all deps deps-all clean
+.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-all nightly nightly-lanes everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site guarantees older-engines engine released soak vm old-kernel vm-test boot fuzz lint bench bench-all deps deps-all clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 15
@@ -85,12 +85,12 @@ test: root deps plugin ## run the short tests, and the basic end-to-end tests wi
 # The engine is built first. Its tests wait a lot, and so should run beside the compilers and the linter, not after them.
 test-all: root deps-all plugin ## run the other checks that a change must pass: end-to-end, long, kernel, race, lint, release (root)
 	hack/engine.sh 29
-	hack/lanes.sh 'e2e-29' 'vm unraced race' 'daemon older-engines release-test lint'
+	hack/lanes.sh 'e2e-29' 'vm old-kernel unraced race' 'daemon older-engines release-test lint'
 
 # The first two lists run side by side. The third follows, with the machine to itself. On GitHub each lane is a job, and
 # must end within six hours.
 NIGHTLY_ENGINES := e2e-29 e2e-20 e2e-26 e2e-28
-NIGHTLY_BESIDE  := vm unraced race daemon unprivileged lint release-test plugin-arm64
+NIGHTLY_BESIDE  := vm old-kernel unraced race daemon unprivileged lint release-test plugin-arm64
 NIGHTLY_ALONE   := vm-test boot e2e-site guarantees fuzz soak bench bench-all
 ALL_LANES       := $(NIGHTLY_ENGINES) $(NIGHTLY_BESIDE) $(NIGHTLY_ALONE)
 LANES           := $(ALL_LANES)
@@ -185,17 +185,27 @@ soak: deps-all plugin ## run the endurance tests: long cluster outages, 200 host
 	WEFT_SOAK=1 ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd,grpcnotrace -count=1 -timeout 150m -v \
 		-run "$$(hack/test-list.sh pattern build/soak.txt)" ./e2e/
 
-vm: plugin ## run the kernel feature tests in a virtual machine; VM_RUN=PATTERN or VM_BENCH=PATTERN runs others
+# vm_tests compiles the tests of the list VM_LIST, and runs them in a virtual machine.
+define vm_tests
 	export VM_RUN='$(VM_RUN)' VM_BENCH='$(VM_BENCH)' WEFT_NIGHTLY='$(WEFT_NIGHTLY)'
-	rm -rf build/vm && mkdir -p build/vm
+	rm -rf build/$@ && mkdir -p build/$@
 	for p in $$(hack/vm-tests.sh packages); do
-		$(GO) test -c -vet=off -ldflags '-s -w' -tags=e2e,nosystemd,grpcnotrace -o build/vm/$${p##*/}.test ./$$p
-		[ $$p != e2e ] || $(GO) build -tags=e2e,nosystemd,grpcnotrace -o build/vm/probe ./e2e/probe
+		$(GO) test -c -vet=off -ldflags '-s -w' -tags=e2e,nosystemd,grpcnotrace -o build/$@/$${p##*/}.test ./$$p
+		[ $$p != e2e ] || $(GO) build -tags=e2e,nosystemd,grpcnotrace -o build/$@/probe ./e2e/probe
 		[ $$p != e2e ] || hack/engine.sh 29 # The machine has no network, and mixed clusters need this engine too.
 	done
 	VM_TIMEOUT=$${VM_TIMEOUT:-$(if $(WEFT_NIGHTLY),2h,45m)} $(if $(VM_BENCH),VM_CPU=$${VM_CPU:-max}) \
 		$(if $(VM_BENCH)$(VM_RUN)$(WEFT_NIGHTLY),,VM_CPUS=$${VM_CPUS:-1}) \
-		hack/vm.sh . env VM_RUN="$$VM_RUN" VM_BENCH="$$VM_BENCH" WEFT_NIGHTLY="$$WEFT_NIGHTLY" ENGINE=$(ENGINE) $${GOGC:+GOGC=$$GOGC} hack/vm-tests.sh
+		hack/vm.sh . env VM_LIST="$$VM_LIST" VM_RUN="$$VM_RUN" VM_BENCH="$$VM_BENCH" WEFT_NIGHTLY="$$WEFT_NIGHTLY" ENGINE=$(ENGINE) $${GOGC:+GOGC=$$GOGC} hack/vm-tests.sh
+endef
+
+vm: plugin ## run the kernel feature tests in a virtual machine; VM_RUN=PATTERN or VM_BENCH=PATTERN runs others
+	export VM_LIST=internal/testutil/netnstest/vm.txt
+	$(vm_tests)
+
+old-kernel: plugin ## run the firewall's tests under Linux 5.10; WEFT_NIGHTLY=1 adds the README's examples
+	export VM_LIST=hack/old-kernel.txt VM_DEBIAN=bullseye
+	$(vm_tests)
 
 vm-test: plugin ## run make test in a virtual machine with Debian's kernel; PACKAGES='driver e2e' selects some
 	hack/vm-make-test.sh $(PACKAGES)

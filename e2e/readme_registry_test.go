@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/kernel/netdev"
 )
 
 // needsRegistry reports whether a block of the README installs a plugin from a registry, or uses the swarm's plugin.
@@ -21,8 +22,11 @@ func TestReadmeLeadsFromRegistryToSwarmService(t *testing.T) {
 	pushPlugin(t, e, registry+"/weft:1.1.0", harness.Suite.Bundle)
 	// A swarm pulls a task's image, unless that is given by its ID.
 	image := e.Must(t, "image", "inspect", "-f", "{{.ID}}", "nginx")
-	local := strings.NewReplacer("REGISTRY", registry, "/var/run/docker.sock", e.Socket(),
-		"nginx", "--no-resolve-image --stop-signal KILL "+image)
+	service := "--no-resolve-image --stop-signal KILL " + image
+	if netdev.CheckEgressRewrite() != nil {
+		service = "--endpoint-mode dnsrr " + service // as the README says for older kernels
+	}
+	local := strings.NewReplacer("REGISTRY", registry, "/var/run/docker.sock", e.Socket(), "nginx", service)
 	r := &pageReader{t: t, one: e}
 	for _, block := range commandBlocks(t, "../README.md") {
 		if needsRegistry(block) {

@@ -12,6 +12,7 @@
 #   VM_CONSOLE  file that keeps the kernel's console
 #   VM_CPU      qemu's processor model, Nehalem; max has today's instructions
 #   VM_CPUS     the number of emulated processors, 2
+#   VM_DEBIAN   another release of Debian whose kernel boots, such as bullseye
 #   WEFT_CACHE  where the kernel is kept, /var/cache/weft
 #
 # The processor is emulated: KVM is not there in most places that tests run in.
@@ -22,8 +23,9 @@ dir=$(cd "$1" && pwd)
 shift
 limit=${VM_TIMEOUT:-45m}
 cd "$(dirname "$0")/.."
+. hack/debian-release.sh
 . hack/emulator.sh
-cache=${WEFT_CACHE:-/var/cache/weft}/vm
+cache=${WEFT_CACHE:-/var/cache/weft}/vm${VM_DEBIAN:+-$VM_DEBIAN}
 
 [ "$(id -u)" = 0 ] || { echo "hack/vm.sh: run this as root" >&2; exit 1; }
 [ "$(uname -m)" = x86_64 ] || { echo "hack/vm.sh: this machine is $(uname -m), only x86_64 is known" >&2; exit 1; }
@@ -52,12 +54,21 @@ trap 'exit 143' TERM
 # kernel's version in its name. Lists of packages that are too old name one
 # that is no longer there, so they are renewed before a download.
 newest() { apt-cache depends linux-image-amd64 2>/dev/null | awk '$1 == "Depends:" {print $2}' || true; }
-package=$(newest)
-if [ -z "$package" ] || [ ! -d "$cache/$package" ]; then
-	apt-get update -q >"$tmp/log" 2>&1 || { cat "$tmp/log" >&2; exit 1; }
+if [ -n "${VM_DEBIAN:-}" ]; then
+	# Another release's kernel is downloaded once.
+	package=$(find "$cache" -maxdepth 1 -name 'linux-image-*' -printf %f -quit 2>/dev/null || true)
+	if [ -z "$package" ]; then
+		use_debian_release "$VM_DEBIAN" "$tmp/apt"
+		package=$(newest)
+	fi
+else
 	package=$(newest)
-	[ -n "$package" ] || { echo "hack/vm.sh: no package linux-image-amd64 in apt's lists" >&2; exit 1; }
+	if [ -z "$package" ] || [ ! -d "$cache/$package" ]; then
+		apt-get update -q >"$tmp/log" 2>&1 || { cat "$tmp/log" >&2; exit 1; }
+		package=$(newest)
+	fi
 fi
+[ -n "$package" ] || { echo "hack/vm.sh: no package linux-image-amd64 in apt's lists" >&2; exit 1; }
 version=${package#linux-image-}
 mkdir -p "${cache%/*}"
 exec 9>"$cache.lock"
