@@ -23,6 +23,8 @@ type Task struct {
 	Names     []string `json:",omitempty"` // the container's names, its own name first
 	// ID is the task's ID in the swarm. It is not saved.
 	ID string `json:"-"`
+	// Addr is the task's own address. It is not saved.
+	Addr netip.Addr `json:"-"`
 }
 
 func (t Task) same(o Task) bool {

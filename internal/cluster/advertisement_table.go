@@ -53,11 +53,12 @@ type host struct {
 	guessed        bool
 	heard          bool // true if this host has had direct contact with the remote host at least once
 	advertisements map[uint32]Advertisement
-	digests        map[uint32]uint64 // the digests of the advertised endpoints by VNI, if known
+	digests        map[uint32]uint64   // the digests of the advertised endpoints by VNI, if known
+	lost           map[backendKey]bool // see SetLost
 }
 
 func newHost() *host {
-	return &host{advertisements: map[uint32]Advertisement{}, digests: map[uint32]uint64{}}
+	return &host{advertisements: map[uint32]Advertisement{}, digests: map[uint32]uint64{}, lost: map[backendKey]bool{}}
 }
 
 // NewTable returns an empty table of the host self. It keeps forwarding entries to an

@@ -31,3 +31,26 @@ func TestDrainingContainerGetsNewConnectionsOnlyAsLastResort(t *testing.T) {
 		}
 	}
 }
+
+func TestLostContainerKeepsItsEntryOnlyAsLastResort(t *testing.T) {
+	table := tableAt("a", newClock())
+	task := func(n int) Endpoint {
+		return Endpoint{MAC: mac(n), Addrs: []netip.Addr{addr(n)}, Timestamp: uint64(n), Service: addr(200)}
+	}
+	table.Set(advertise(0, 1))
+	dead := advertise(1, 1, task(2))
+	dead.Version = 1
+	table.Heard(dead.Host, dead.Name)
+	if _, err := table.Merge(Report{Advertisement: dead}); err != nil {
+		t.Fatal(err)
+	}
+	table.Unreachable(dead.Host)
+	table.SetLost(1, addr(2), true)
+	if _, served := table.View(1).Served[addr(2)]; !served {
+		t.Error("the service's only container has no entry")
+	}
+	table.Set(advertise(0, 1, task(1)))
+	if _, served := table.View(1).Served[addr(2)]; served {
+		t.Error("the lost container keeps its connections beside its successor")
+	}
+}

@@ -28,8 +28,8 @@ type View struct {
 	// Services are the service addresses of the network, with the IPv4 addresses of the containers that
 	// get new connections.
 	Services map[netip.Addr][]netip.Addr
-	// Served holds the IPv4 addresses of all containers behind a service address. The value is true if the service has
-	// client affinity.
+	// Served holds the IPv4 addresses of the containers behind a service address that keep their open connections. The
+	// value is true if the service has client affinity.
 	Served map[netip.Addr]bool
 	// Published maps each port that containers on other hosts publish on all hosts to those containers' addresses and
 	// ports.
@@ -50,6 +50,7 @@ type candidate struct {
 	unreachable   bool
 	unheard       bool
 	guessed       bool // the host has not been in contact since this process started, but may be running
+	lost          bool // see Table.SetLost
 }
 
 // beats reports whether c wins over o: the later timestamp wins. A host known only through other hosts never wins over
@@ -95,6 +96,7 @@ func (t *Table) view(vni uint32) View {
 			c := candidate{
 				advertisement: p, name: h.name, endpoint: &p.Endpoints[i],
 				unreachable: !h.unreachable.IsZero(), unheard: !h.heard, guessed: h.guessed,
+				lost: h.lost[backendKey{vni, p.Endpoints[i].ipv4()}],
 			}
 			compete(&v, byMAC, c.endpoint.MAC, c)
 			for _, a := range c.endpoint.Addrs {
@@ -163,6 +165,7 @@ func (t *Table) view(vni uint32) View {
 		}
 	}
 	v.serve(byAddr)
+	v.dropLost(byAddr)
 	v.Published = published(t.Self, own.Subnets, byAddr)
 	v.Named, v.Names = named(byAddr)
 	v.Groups = groupsOf(byAddr)

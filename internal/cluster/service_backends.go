@@ -76,6 +76,7 @@ func serving(v *View, s netip.Addr, service, shared, own []candidate) []candidat
 	if len(list) == 0 {
 		list, alone = own, true
 	}
+	list = avoid(list, func(c candidate) bool { return c.lost })
 	list = avoid(list, func(c candidate) bool { return c.unheard || c.unreachable && !c.guessed })
 	list = avoid(list, func(c candidate) bool { return c.endpoint.Draining })
 	if !alone {

@@ -33,6 +33,7 @@ func (t *Table) Heard(id, name string) {
 	}
 	if !h.unreachable.IsZero() {
 		h.unreachable, h.guessed = time.Time{}, false
+		clear(h.lost)
 		t.touchAll(h)
 	}
 }

@@ -8,5 +8,5 @@
 // Locking: one mutex for the proxies, and one for the rate limit of each IP family; each probe has its own socket.
 //
 // Entry points: [RateLimit.Probe], [RateLimit.Announce], [SendUnfragmented], [LearnPath]; [Socket.Announce],
-// [Socket.Heartbeat]; [NeighborProxies.Set].
+// [Socket.Heartbeat], [Socket.SendTCPKeepalive]; [NeighborProxies.Set].
 package lan

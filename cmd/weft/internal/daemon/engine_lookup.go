@@ -25,7 +25,7 @@ func lookupTasks(ctx context.Context, network string) (map[string]overlay.Task, 
 	all := map[string]overlay.Task{}
 	for _, s := range services {
 		for _, t := range s.Tasks {
-			all[t.Endpoint] = overlay.Task{Service: s.Addr, Slot: t.Slot, ID: t.ID}
+			all[t.Endpoint] = overlay.Task{Service: s.Addr, Slot: t.Slot, ID: t.ID, Addr: t.Addr}
 		}
 	}
 	return all, err
