@@ -192,7 +192,7 @@ func (d *Driver) adoptEndpointLocked(ctx context.Context, n *network, rec record
 	}
 	rec.Created, rec.Joined = d.now().UTC(), n.traits.Parent
 	if n.traits.Spans {
-		rec.Timestamp = d.cluster.Timestamp()
+		rec.Timestamp = d.timestampForLocked(n, rec)
 	}
 	if !n.traits.Parent {
 		v, ok := have.Veth(record.HostEnd(rec.ID))
@@ -235,6 +235,7 @@ func (d *Driver) adoptEndpointLocked(ctx context.Context, n *network, rec record
 	}
 	d.advertiseEndpoint(n, e)
 	d.reportAddresses(n.rec, e.rec)
+	d.recheckOwnershipLocked(n, e)
 	return nil
 }
 

@@ -12,8 +12,9 @@ import (
 	"github.com/weftnet/weft/internal/supervise"
 )
 
-// A host that boots alone gives its containers their previous addresses of a divided space. After a forced takeover, or
-// with a disk from a backup, another host may own these by now. The IPAM finds that out when the hosts meet.
+// A host that boots alone gives its containers their previous addresses of a divided space, and on an overlay also new
+// ones. After a forced takeover, or with a disk from a backup, another host may own these by now. The IPAM finds that out
+// when the hosts meet.
 
 const (
 	// provisionalTimestamp is the timestamp of an endpoint while it is unknown who owns its address. It is the oldest
@@ -34,6 +35,25 @@ type ownership struct {
 	unconfirmed bool
 	lost        netip.Addr // lost is an address that the host newOwner owns.
 	newOwner    string
+}
+
+// OnlyOverlays reports whether a tenant has a subnet of a shared space on an overlay, and on no other kind of network.
+// Timestamps then decide which container gets the traffic for an address. Switches and routers know no timestamps.
+func (d *Driver) OnlyOverlays(tenant string, subnet netip.Prefix) (found bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.Tenant(tenant).networksLocked() {
+		for _, s := range n.rec.Subnets {
+			if n.deleting || s.Pool != subnet {
+				continue
+			}
+			if !n.sharesAddressesLocked() || !s.Shared() {
+				return false
+			}
+			found = true
+		}
+	}
+	return found
 }
 
 // ownershipOfLocked queries the IPAM about the addresses of an endpoint.

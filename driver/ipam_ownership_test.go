@@ -78,3 +78,28 @@ func TestEndpointWithAddressOfAnotherHostIsCutOff(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyOverlaysExcludesAddressesThatSwitchesOrRoutersSee(t *testing.T) {
+	for _, c := range []struct {
+		name, options, space string
+		want                 bool
+	}{
+		{"overlay", overlayOptions, "blue/x", true},
+		{"overlay of another IPAM", overlayOptions, "/", false},
+		{"LAN", `{"mode":"macvlan","parent":"eth0"}`, "blue/x", false},
+		{"routed", `{"mode":"routed"}`, "blue/x", false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := newRigWith(t, newFakeCluster().configure)
+			r.d.ipam.Source = func(netip.Prefix) (netip.Prefix, string) { return netip.Prefix{}, c.space }
+			subnet := netip.MustParsePrefix("10.1.0.0/24")
+			if r.d.OnlyOverlays("", subnet) {
+				t.Error("true without a network of this driver")
+			}
+			r.must("CreateNetwork", createNetwork(net1, subnet.String(), c.options))
+			if got := r.d.OnlyOverlays("", subnet); got != c.want {
+				t.Errorf("got %t, want %t", got, c.want)
+			}
+		})
+	}
+}

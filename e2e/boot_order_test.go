@@ -109,7 +109,7 @@ func TestHostsBootInAnyOrder(t *testing.T) {
 	c.two.CheckIdle(t)
 
 	if harness.Nightly(t.Name() + ": the takeover by an earlier release") {
-		c.downgradeFirst(t)
+		c.downgradeFirst(t, releaseWithoutCutOff)
 	}
 	c.returnAfterTakeover(t)
 	for _, s := range c.servers {
@@ -134,9 +134,9 @@ func (c *bootCluster) wantClosed(t *testing.T, server, address string) {
 }
 
 // downgradeFirst gives the first host the program of an earlier release.
-func (c *bootCluster) downgradeFirst(t *testing.T) {
+func (c *bootCluster) downgradeFirst(t *testing.T, release string) {
 	t.Helper()
-	program := filepath.Join(releasetest.Bundle(t, releaseWithoutCutOff), "rootfs", "weft")
+	program := filepath.Join(releasetest.Bundle(t, release), "rootfs", "weft")
 	c.one.Must(t, "plugin", "disable", "-f", c.one.Plugin)
 	c.one.Net(t, "cp", "--remove-destination", program, filepath.Join(filepath.Dir(c.one.State(t)), "rootfs"))
 	c.one.Must(t, "plugin", "enable", c.one.Plugin)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"go4.org/netipx"
+
 	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/generatedname"
 	"github.com/weftnet/weft/internal/store"
@@ -53,6 +55,7 @@ type addressRequest struct {
 		After(netip.Addr) netip.Addr
 		Assigns(netip.Addr, book.Kind) bool
 	}
+	preferred []netipx.IPRange // the blocks that are used up first
 	// static reports whether an address is held for --ip, and so is never chosen. It is nil without an address server.
 	static func(netip.Addr) bool
 	// relist is called when no address is free, before a name loses its binding. It reads the claims of other hosts
@@ -98,6 +101,7 @@ func (r addressRequest) search() book.Search {
 	}
 	if r.blocks != nil {
 		s.Jump = r.blocks.After
+		s.Preferred = r.preferred
 	}
 	return s
 }
@@ -415,7 +419,8 @@ func (p *pool) refuseLocked(r addressRequest) error {
 	if n, _ := p.HeldBack(); n > 0 {
 		free = fmt.Sprintf("%d are in quarantine or kept for a name", n)
 	}
-	if a, ok := p.Next(addressRequest{id: r.id, blocks: r.blocks, static: r.static, auxiliary: r.auxiliary, pinned: r.pinned}.search(), time.Time{}); ok {
+	automatic := addressRequest{id: r.id, blocks: r.blocks, preferred: r.preferred, static: r.static, auxiliary: r.auxiliary, pinned: r.pinned}
+	if a, ok := p.Next(automatic.search(), time.Time{}); ok {
 		free = "next free is " + a.String()
 	}
 	if p.DHCP() != "" { // only the server knows which addresses are free

@@ -40,8 +40,10 @@ func (i *IPAM) Status(ctx context.Context) Status {
 	s.DisplacedNames = i.displacedStatus()
 	for _, p := range pools {
 		var what, remedy string
+		previousOnly := false
 		if p.blocks != nil {
 			what, remedy = p.blocks.Warning()
+			previousOnly = p.blocks.AwaitsConfirmation() && !i.servesOnlyOverlays(p)
 		}
 		p.mu.Lock()
 		lost := p.Expire(i.now())
@@ -49,6 +51,7 @@ func (i *IPAM) Status(ctx context.Context) Status {
 		if p.blocks != nil {
 			st.Blocks, st.Free = p.blocks.Report(p.Book)
 			st.OtherBlocks = p.blocks.OtherBlocks()
+			st.PreviousOnly = previousOnly
 		}
 		st.Changes = p.addressChangesLocked()
 		if what != "" {

@@ -2,6 +2,8 @@ package ipam
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -10,7 +12,8 @@ import (
 )
 
 // The engine tries each start only once, so a host that boots first cannot wait until another host confirms its blocks.
-// Until then, it assigns only addresses that its containers had before.
+// Until then, it assigns the addresses that its containers had before. On an overlay, it also assigns new ones from its
+// own blocks: if another host owns one by now, the timestamps of the endpoints keep the traffic with that host.
 //
 // Upstream: Docker 29.6.0: daemon/daemon.go, restore.
 
@@ -68,6 +71,38 @@ func (d dividedSpace) allocatePrevious(ctx context.Context, p *pool, r addressRe
 	r.blocks = previousAddresses{p.blocks, previous}
 	a, reserved, err := d.pick(ctx, p, r)
 	return a, reserved, err == nil
+}
+
+// servesOnlyOverlays reports whether a pool is known to serve overlays and nothing else. If several pools have the
+// subnet, it is unknown which one is the overlay's. It calls the driver, so p.mu must not be held.
+func (i *IPAM) servesOnlyOverlays(p *pool) bool {
+	if i.onlyOverlays == nil || len(i.Tenant(p.Tenant()).poolsWithSubnet(p.Prefix)) != 1 {
+		return false
+	}
+	return i.onlyOverlays(p.Tenant(), p.Prefix)
+}
+
+// compareBlocks compares the blocks with other hosts. provisional means that none has confirmed them, as err says, and
+// that the request may use this host's blocks all the same.
+func (d dividedSpace) compareBlocks(ctx context.Context, p *pool, r addressRequest) (provisional bool, err error) {
+	if r.kind == book.Gateway || !p.blocks.AwaitsConfirmation() || !d.servesOnlyOverlays(p) {
+		return false, p.blocks.Compare(ctx)
+	}
+	ctx, cancel := withResponseMargin(ctx) // leave time to record the address
+	defer cancel()
+	err = p.blocks.Compare(ctx)
+	return divided.Unanswered(err), err
+}
+
+// allocateUnconfirmed assigns an address of blocks that no other host has confirmed, for the reason in unanswered. It
+// requests no blocks, and takes no address that a container expects back.
+func (d dividedSpace) allocateUnconfirmed(ctx context.Context, p *pool, r addressRequest, unanswered error) (netip.Addr, bool, error) {
+	r.peersMayHaveFree = func() bool { return true }
+	a, reserved, err := d.pick(ctx, p, r)
+	if errors.Is(err, divided.ErrNoneLeft) || errors.As(err, new(*divided.NotOwnedError)) {
+		err = fmt.Errorf("%w; %w", err, unanswered)
+	}
+	return a, reserved, err
 }
 
 // Ownership says whether an assigned address of a divided space is still this host's. newOwner is the name of the host

@@ -39,10 +39,15 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 	if a, reserved, ok := d.allocatePrevious(ctx, p, r); ok {
 		return a, reserved, nil
 	}
-	if err := p.blocks.Compare(ctx); err != nil {
+	provisional, err := d.compareBlocks(ctx, p, r)
+	r.blocks = p.blocks
+	r.preferred = p.blocks.Preferred()
+	if provisional {
+		return d.allocateUnconfirmed(ctx, p, r, err)
+	}
+	if err != nil {
 		return a, false, err
 	}
-	r.blocks = p.blocks
 	if r.kind == book.Gateway {
 		auto := !r.want.IsValid()
 		if r.want, err = p.blocks.Gateway(ctx, r.want); err != nil {

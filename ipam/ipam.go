@@ -107,6 +107,9 @@ type Config struct {
 	// Peers are the other hosts, for address spaces that they divide without a common store. The field is nil if there
 	// are no such hosts.
 	Peers divided.Peers
+	// OnlyOverlays reports whether a tenant has a subnet on an overlay, and its addresses appear nowhere else. A host may
+	// then assign from unconfirmed blocks, so the driver has to follow [IPAM.Ownership]. It may be nil.
+	OnlyOverlays func(tenant string, subnet netip.Prefix) bool
 	// OwnershipChanged is called when [IPAM.Ownership] may have other results. It must not block, and may be nil.
 	OwnershipChanged func()
 	// Boot stores state that only needs to last until a reboot. If Boot is nil, that state is lost when the process
@@ -181,6 +184,8 @@ type IPAM struct {
 
 	acceptsPlaceholder func(subnet netip.Prefix) bool // see [Config.AcceptsPlaceholder]
 
+	onlyOverlays func(tenant string, subnet netip.Prefix) bool // see [Config.OnlyOverlays]
+
 	turn sync.Mutex // serializes tryTurn, and guards no field
 
 	// changes has one lock for each backend, which serializes creating and dropping pools there. That of atServer also
@@ -208,6 +213,7 @@ func New(c Config) (*IPAM, error) {
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, savedBindings: savedbindings.New(c.Store),
 		networks: c.networks(), tenants: c.Tenants, poolUsers: c.PoolUsers, acceptsPlaceholder: c.AcceptsPlaceholder,
+		onlyOverlays: c.OnlyOverlays,
 	}
 	if i.addressed == nil {
 		i.addressed = func(context.Context, string) ([]netip.Prefix, error) { return nil, nil }

@@ -439,8 +439,8 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(status.Network{}, "Name", "Unchecked"),
 		cmpopts.IgnoreFields(status.Endpoint{}, "Container", "State", "Refused"),
 		cmpopts.IgnoreFields(report.Pool{}, "DHCP", "Resting", "Stranded"),
-		cmpopts.IgnoreFields(report.Pool{}, "OtherBlocks"), // They depend on which hosts have exchanged maps so far.
-		cmpopts.IgnoreFields(stock.Status{}, "Trouble"),    // The address server is unreachable in this test.
+		cmpopts.IgnoreFields(report.Pool{}, "OtherBlocks", "PreviousOnly"), // They depend on which hosts have exchanged maps so far.
+		cmpopts.IgnoreFields(stock.Status{}, "Trouble"),                    // The address server is unreachable in this test.
 		// Releases up to 1.0.0 do not report it.
 		cmpopts.IgnoreFields(status.Endpoint{}, "PublishedFor"),
 

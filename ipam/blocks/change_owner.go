@@ -61,12 +61,18 @@ func (m Map) put(r netipx.IPRange, host string, version uint64) (all []Block) {
 	return all
 }
 
+// fragmented is the number of blocks above which merging them matters more than [Map.Preferred].
+const fragmented = MaxBlocks / 4
+
 // level raises the versions of adjacent blocks of one owner to the highest among them, so that they merge into one
-// block.
+// block. Blocks that were taken over stay apart from the others, unless the map is fragmented.
 func (m Map) level(owner string, all []Block) []Block {
+	merge := func(a, b Block) bool {
+		return a.Host == b.Host && (a.takeovers() == b.takeovers() || len(all) > fragmented)
+	}
 	for n := 0; n < len(all); {
 		end, version := n, uint64(0)
-		for ; end < len(all) && all[end].Host == all[n].Host; end++ {
+		for ; end < len(all) && merge(all[n], all[end]); end++ {
 			version = max(version, all[end].Version)
 		}
 		for ; n < end; n++ {
@@ -84,10 +90,30 @@ func (m Map) TakeOver(gone map[string]bool, by, name string) Map {
 	all := slices.Clone(m.Blocks)
 	for n, b := range all {
 		if gone[b.Host] {
-			all[n].Host, all[n].Version = by, min((b.Version/takeOver+uint64(len(gone)))*takeOver, maxVersion)
+			all[n].Host, all[n].Version = by, min((b.takeovers()+uint64(len(gone)))*takeOver, maxVersion)
 		}
 	}
 	return m.with(all, m.Names, map[string]string{by: name})
+}
+
+// takeovers returns how often the version of a block has jumped in a takeover.
+func (b Block) takeovers() uint64 { return b.Version / takeOver }
+
+// Preferred returns those blocks of a host that were taken over least often, in order. The others come last, because
+// their former owner may return with its containers, and clients may still expect these there.
+func (m Map) Preferred(host string) (list []netipx.IPRange) {
+	fewest := uint64(maxVersion)
+	for _, b := range m.Blocks {
+		if b.Host == host {
+			fewest = min(fewest, b.takeovers())
+		}
+	}
+	for n, b := range m.Blocks {
+		if b.Host == host && b.takeovers() == fewest {
+			list = append(list, netipx.IPRangeFrom(b.From, m.end(n)))
+		}
+	}
+	return list
 }
 
 // Return returns the map after a host returns its unused single addresses to the host that owns the blocks on both

@@ -3,6 +3,8 @@ package book
 import (
 	"net/netip"
 	"time"
+
+	"go4.org/netipx"
 )
 
 // Search says which free addresses may be chosen.
@@ -15,6 +17,8 @@ type Search struct {
 	Lowest bool // Lowest starts the search at the lowest address, whatever was chosen before
 	// Again means that the request may come from a container that released an address only moments ago.
 	Again bool
+	// Preferred has ranges that are searched first, each from its lowest address.
+	Preferred []netipx.IPRange
 }
 
 // Next returns the next free address that is not held back, if there is one.
@@ -24,6 +28,9 @@ func (b *Book) Next(s Search, now time.Time) (netip.Addr, bool) {
 			return a, true
 		}
 	}
+	if a, ok := b.nextPreferred(s); ok {
+		return a, true
+	}
 	from := b.cursor
 	if s.Lowest || !from.IsValid() || from.Less(s.First) || s.Last.Less(from) {
 		from = s.First
@@ -32,6 +39,26 @@ func (b *Book) Next(s Search, now time.Time) (netip.Addr, bool) {
 		return a, ok
 	}
 	return b.free(s.First, from.Prev(), s)
+}
+
+// nextPreferred returns the first free address in the preferred ranges of a search.
+func (b *Book) nextPreferred(s Search) (netip.Addr, bool) {
+	for _, r := range s.Preferred {
+		first, last := r.From(), r.To()
+		if first.Less(s.First) {
+			first = s.First
+		}
+		if s.Last.Less(last) {
+			last = s.Last
+		}
+		if last.Less(first) {
+			continue
+		}
+		if a, ok := b.free(first, last, s); ok {
+			return a, true
+		}
+	}
+	return netip.Addr{}, false
 }
 
 // Available reports whether an address is neither taken nor held back.

@@ -92,6 +92,8 @@ func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justSt
 		return l.confirm(ctx, c)
 	case h.Map.Origin != "" && justStarted && len(c.hosts) == 0:
 		return errJustStarted
+	case h.Map.Origin != "" && c.refused == "":
+		return unansweredError{c.oldRecord(h.Map, l.host)}
 	case h.Map.Origin != "":
 		return c.oldRecord(h.Map, l.host)
 	case c.refused != "":

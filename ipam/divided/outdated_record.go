@@ -21,6 +21,25 @@ func (l *Ledger) isConfirmed() bool {
 	return l.confirmed
 }
 
+// AwaitsConfirmation reports whether this host has a record that may be outdated until another host confirms it.
+func (l *Ledger) AwaitsConfirmation() bool {
+	h := l.state()
+	if h.Map.Origin == "" || l.needsNoConfirmation(h) {
+		return false
+	}
+	hosts, missing, _ := l.in.Peers.Hosts() // a request for an address reports the error
+	lastHost := len(hosts)+len(missing) == 0 && sole(h.Map, l.host)
+	return !lastHost
+}
+
+// unansweredError is the failure of a comparison in which no host has confirmed the record, and none has objected.
+type unansweredError struct{ error }
+
+// Unanswered reports whether [Ledger.Compare] has failed only because no host that knows the pool responded in time.
+func Unanswered(err error) bool {
+	return errors.As(err, new(unansweredError)) || errors.Is(err, errJustStarted) || errors.Is(err, context.DeadlineExceeded)
+}
+
 // Ownership returns the name of the other host that owns an address, or "". unconfirmed means that the owner is
 // unknown, because the record may be outdated.
 func (l *Ledger) Ownership(a netip.Addr) (otherHost string, unconfirmed bool) {

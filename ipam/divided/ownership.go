@@ -261,6 +261,9 @@ func (l *Ledger) Own() []netipx.IPRange {
 	return l.own
 }
 
+// Preferred returns the ranges from which this host assigns first: see [blocks.Map.Preferred].
+func (l *Ledger) Preferred() []netipx.IPRange { return l.Map().Preferred(l.host) }
+
 // Gained reports whether this host may assign an address that is not in had, an earlier result of [Ledger.Own].
 func (l *Ledger) Gained(had []netipx.IPRange) bool { return gained(had, l.Own()) }
 

@@ -38,6 +38,8 @@ type Pool struct {
 	Gateway string   `json:"gateway,omitempty"`
 	// OtherBlocks has the addresses of a divided space that other hosts have confirmed as theirs.
 	OtherBlocks []string `json:"otherBlocks,omitempty"`
+	// PreviousOnly means that containers get only the addresses that they had, until another host confirms Blocks.
+	PreviousOnly bool `json:"previousOnly,omitempty"`
 	// Resting counts the addresses in quarantine.
 	Resting int    `json:"resting,omitempty"`
 	Names   []Name `json:"names,omitempty"`

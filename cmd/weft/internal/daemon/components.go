@@ -234,7 +234,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		return p, err
 	}
 	a := ipam.Config{
-		State: s.state, Label: p.driver.SetLabels, OwnershipChanged: p.driver.OwnershipChanged,
+		State: s.state, Label: p.driver.SetLabels, OwnershipChanged: p.driver.OwnershipChanged, OnlyOverlays: p.driver.OnlyOverlays,
 		Led: s.scope == scopeGlobal, Parents: p.driver.LinksWith,
 		Store: p.weft, HostID: id, HostName: name, Host: p.kernel.InUse,
 		Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree,

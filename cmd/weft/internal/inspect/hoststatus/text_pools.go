@@ -66,7 +66,11 @@ func (d Host) pools() [][]string {
 		if n := len(p.Blocks) - mostBlocks; n > 0 {
 			from += fmt.Sprintf(" and %d more", n)
 		}
-		lines = append(lines, []string{fmt.Sprintf("this host assigns addresses of pool %s from %s: %s free", name, from, p.Free)})
+		line := fmt.Sprintf("this host assigns addresses of pool %s from %s: %s free", name, from, p.Free)
+		if p.PreviousOnly {
+			line += ", but no new ones until another host with this network answers"
+		}
+		lines = append(lines, []string{line})
 	}
 	return append(table, lines...)
 }

@@ -53,6 +53,10 @@ func example() Host {
 				ID: "w", Space: "green", Pool: "10.45.0.0/16", Used: 3, Size: "65534",
 				Blocks: []string{"10.45.0.2-10.45.3.255", "10.45.9.9-10.45.9.9"}, Free: "1020",
 			},
+			{
+				ID: "x", Space: "white", Pool: "10.46.0.0/16", Used: 3, Size: "65534",
+				Blocks: []string{"10.46.0.2-10.46.0.9"}, Free: "5", PreviousOnly: true,
+			},
 		},
 	}
 }
@@ -79,8 +83,10 @@ const wantPools = `POOL          SPACE       RANGE          GATEWAY    USED  ALL
 fd00::/64     weft-local  -              -          1     -          18446744073709551615
 10.44.0.0/16  blue        -              10.44.0.1  1     4          65534
 10.45.0.0/16  green       -              -          3     -          65534
+10.46.0.0/16  white       -              -          3     -          65534
 3 networks share pool 10.1.0.0/24, each with a range of its own: 10.1.0.128/25, 10.1.0.0/26, 10.1.0.64/26
 this host assigns addresses of pool 10.45.0.0/16 from 10.45.0.2-10.45.3.255, 10.45.9.9: 1020 free
+this host assigns addresses of pool 10.46.0.0/16 from 10.46.0.2-10.46.0.9: 5 free, but no new ones until another host with this network answers
 `
 
 const wantDrift = `interfaces and firewall rules were checked 3m ago
@@ -217,7 +223,7 @@ func TestFiltersKeepMatchingEndpointsAndNetworks(t *testing.T) {
 	h.Networks = append(h.Networks, red)
 	h.SetNames(map[string]string{h.Networks[0].ID: "blue", red.ID: "red"}, map[string]string{h.Endpoints[0].ID: "web"})
 	for filters, want := range map[string]string{
-		"": "2 1 4", "network=blue": "1 1 2", "network=abab": "1 1 2", "network=red": "1 0 1", "network=re": "0 0 0", "mode=overlay": "0 0 0",
+		"": "2 1 5", "network=blue": "1 1 2", "network=abab": "1 1 2", "network=red": "1 0 1", "network=re": "0 0 0", "mode=overlay": "0 0 0",
 		"container=web": "1 1 2", "container=we": "0 0 0", "container=cdab": "1 1 2", "state=lost": "0 0 0", "state=up network=red": "0 0 0",
 		"network=blue network=red": "2 1 3", "network=red network=blue mode=bridge state=up": "1 1 2", "network=blue network=none": "1 1 2",
 		"network": "unknown", "colour=red": "unknown", "network=": "unknown",
