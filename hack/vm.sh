@@ -164,8 +164,9 @@ qemu=(qemu-system-x86_64 -nodefaults -accel "tcg,thread=multi" -cpu "${VM_CPU:-N
 	-chardev "file,id=output,path=/dev/fd/3" -device "virtserialport,nr=1,chardev=output"
 	-chardev "file,id=status,path=$tmp/status" -device "virtserialport,nr=2,chardev=status")
 # The kernel shares the processors among sessions, of which engines start one for
-# each container: beside them, the machine would get next to nothing.
-setsid setpriv --pdeathsig TERM bash -c 'echo -10 2>/dev/null >/proc/self/autogroup; exec "$@"' vm timeout -k 5 "$limit" "${qemu[@]}" </dev/null &
+# each container: beside them, the machine would get next to nothing. In a
+# container, sessions have no weight, and the nice value of the process counts.
+setsid setpriv --pdeathsig TERM bash -c 'echo -10 2>/dev/null >/proc/self/autogroup; exec nice -n -10 "$@"' vm timeout -k 5 "$limit" "${qemu[@]}" </dev/null &
 vm=$!
 exec 3>&-
 # When nobody reads the output any more, there is no use in going on.
