@@ -109,6 +109,8 @@ type Driver struct {
 	addressedAt time.Time
 	// restoreDeadline is when a restore that has not ended counts as abandoned; see BeginRestore.
 	restoreDeadline time.Time
+	// linkDeadline is when calls stop waiting for links that are late at boot; see awaitLink.
+	linkDeadline time.Time
 }
 
 // network is a network in the driver's table. A blank line ends each group of fields that are guarded alike.

@@ -190,6 +190,8 @@ func (d *Driver) describeParent(ctx context.Context, n *network, s *status.Netwo
 const (
 	// bootTime is how long after the plugin's start the host may still be setting up its links.
 	bootTime = 2 * time.Minute
+	// linkWaitTime is how long after the first wait for a missing link all such waits end.
+	linkWaitTime = 45 * time.Second
 	// linkPoll is the interval between searches for a missing link.
 	linkPoll = 100 * time.Millisecond
 	// endpointTime is the part of a call's time that is reserved for creating the endpoint.
@@ -197,7 +199,8 @@ const (
 )
 
 // awaitLink waits for a parent or existing bridge that has been missing since the plugin started, as long as the call's
-// deadline allows: the engine starts each container only once at boot. No lock is held.
+// deadline allows: the engine starts each container only once at boot. But it serves no client until it has tried
+// them all, one after the other, so all calls share linkWaitTime. No lock is held.
 //
 // Upstream: Docker 29.6.0: daemon/daemon.go, restore.
 func (d *Driver) awaitLink(ctx context.Context, n *network) {
@@ -205,15 +208,25 @@ func (d *Driver) awaitLink(ctx context.Context, n *network) {
 	if !bounded || d.now().Sub(d.started) > bootTime {
 		return
 	}
-	if !d.linkIsLate(ctx, n) {
+	if !d.linkIsLate(ctx, n) || !d.mayAwaitLink() {
 		return
 	}
 	d.log.WithField("network", n.id).Info("waiting for the network's parent or bridge")
-	for time.Until(deadline) > endpointTime && d.linkIsLate(ctx, n) {
+	for time.Until(deadline) > endpointTime && d.mayAwaitLink() && d.linkIsLate(ctx, n) {
 		if !supervise.Sleep(ctx, linkPoll) {
 			return
 		}
 	}
+}
+
+// mayAwaitLink reports whether some of linkWaitTime is left. The first call starts that time.
+func (d *Driver) mayAwaitLink() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.linkDeadline.IsZero() {
+		d.linkDeadline = d.now().Add(linkWaitTime)
+	}
+	return d.now().Before(d.linkDeadline)
 }
 
 // linkIsLate reports whether a network still lacks its parent or existing bridge. A failed query ends the wait.

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -89,6 +90,64 @@ func TestCreateEndpointWaitsForLateLinkAtBoot(t *testing.T) {
 				NetworkID: net2, EndpointID: ep1, Interface: &wire.EndpointInterface{Address: "10.5.0.20/24"},
 			})
 			h.ok("CreateEndpoint", err)
+		})
+	}
+}
+
+// The parent is missing at boot, and the engine starts twelve containers, one after the other.
+func TestWaitsForLateParentShareOneTimeLimit(t *testing.T) {
+	const containers, oneWait = 12, 7 * time.Second
+	for name, c := range map[string]struct {
+		late           time.Duration
+		waits, started int
+	}{
+		"30 seconds late": {late: 30 * time.Second, waits: 5, started: 8},
+		"missing":         {late: time.Hour, waits: 7, started: 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const plugIn = "ip link add late0 up type bridge"
+			h := newChangingHost(t, "macvlan")
+			h.sh(plugIn)
+			options := map[string]any{"mode": "macvlan", "parent": "late0", "probe": "false"}
+			_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{
+				NetworkID: net2, Options: map[string]any{plugin.OptionGeneric: options}, IPv4Data: []*wire.IPAMData{{Pool: "10.5.0.0/24"}},
+			})
+			h.ok("CreateNetwork", err)
+			h.sh("ip link del late0")
+			h.restart()
+			var clock fakeClock
+			h.d.now, h.d.started = clock.now, clock.now()
+			clock.pass(20 * time.Second) // The time before the first container does not count.
+			waits, started := 0, 0
+			for i := range containers {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+				log, _ := logtest.NewNullLogger()
+				log.AddHook(onWait(func() {
+					waits++
+					clock.pass(oneWait)
+					waited := time.Duration(waits) * oneWait
+					if waited >= c.late {
+						h.sh(plugIn)
+					} else if waited < linkWaitTime { // The last wait has to end by itself.
+						cancel()
+					}
+				}))
+				h.d.log = log
+				_, err := h.d.handleCreateEndpoint(ctx, plugin.CreateEndpointRequest{
+					NetworkID: net2, EndpointID: fmt.Sprintf("%02x", i) + ep1[2:],
+					Interface: &wire.EndpointInterface{Address: fmt.Sprintf("10.5.0.%d/24", 20+i)},
+				})
+				cancel()
+				if err == nil {
+					started++
+				}
+			}
+			if waits != c.waits || started != c.started {
+				t.Errorf("%d calls waited and %d succeeded, want %d and %d", waits, started, c.waits, c.started)
+			}
+			if started == 0 {
+				h.sh(plugIn)
+			}
 		})
 	}
 }
