@@ -61,18 +61,29 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 		to, version string
 		do          func()
 	}
-	pull := func(tag string) func() {
-		return func() { typeCommands(t, e, "../docs/upgrade.md", "docker plugin upgrade", hub, tag) }
+	pull := func() { typeCommands(t, e, "../docs/upgrade.md", "docker plugin upgrade", hub, "1.1.0") }
+	pullEarlier := func() {
+		commands := dockerCommands(t, "../docs/upgrade.md", "docker plugin upgrade", hub, "1.0.0")
+		if commit == releasetest.OldestInCluster {
+			disableAndDeleteLANChains(t, e)
+			commands = commands[1:] // The first one disables the plugin.
+		}
+		for _, args := range commands {
+			e.Must(t, args...)
+		}
 	}
 	unpack := func() { runCodeBlock(t, e, "../docs/upgrade.md", "weft install", file) }
 	changes := []change{
-		{"1.1.0 in a registry", "1.1.0", pull("1.1.0")},
-		{"1.0.0 in a registry", first, pull("1.0.0")},
+		{"1.1.0 in a registry", "1.1.0", pull},
+		{"1.0.0 in a registry", first, pullEarlier},
 		{"1.1.0 in a bundle", "1.1.0", unpack},
 		{"a bundle that does not serve", "1.1.0", func() { failsToUpgrade(t, e, `"serve",`, `"serve", "--gossip-port=none",`, "none") }},
 	}
 	if harness.Nightly(t.Name() + ": back by a bundle, and a bundle that does not start") {
 		changes = append(changes, change{"1.0.0 in a bundle", first, func() {
+			if commit == releasetest.OldestInCluster {
+				disableAndDeleteLANChains(t, e)
+			}
 			if _, err := runInstalled(e, "upgrade", earlier); err != nil {
 				t.Fatal(err)
 			}
@@ -116,6 +127,13 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 	}
 	e.RemoveAll(t)
 	e.CheckClean(t)
+}
+
+// disableAndDeleteLANChains takes the manual's last step before going back to a build that crashes at unknown chains.
+func disableAndDeleteLANChains(t *testing.T, e *harness.Engine) {
+	t.Helper()
+	e.Must(t, "plugin", "disable", "-f", harness.PluginName)
+	e.Net(t, "sh", "-ec", harness.CodeBlock(t, "../docs/upgrade-before-1.0.md", "nft delete chain netdev"))
 }
 
 // oldAndNew restarts a container and starts another one.
@@ -198,6 +216,14 @@ func buildBundle(tb testing.TB, e *harness.Engine, version string) string {
 // typeCommands runs the docker commands of a documentation page's code block, with the given registry and version substituted.
 func typeCommands(tb testing.TB, e *harness.Engine, page, with, hub, version string) {
 	tb.Helper()
+	for _, args := range dockerCommands(tb, page, with, hub, version) {
+		e.Must(tb, args...)
+	}
+}
+
+// dockerCommands returns the arguments of the docker commands in a block of the manual, for a version in a registry.
+func dockerCommands(tb testing.TB, page, with, hub, version string) (commands [][]string) {
+	tb.Helper()
 	for l := range strings.Lines(strings.ReplaceAll(harness.CodeBlock(tb, page, with), "\\\n", " ")) {
 		f := strings.Fields(l)
 		for i, w := range f {
@@ -206,7 +232,8 @@ func typeCommands(tb testing.TB, e *harness.Engine, page, with, hub, version str
 			}
 		}
 		if len(f) > 0 && f[0] == "docker" {
-			e.Must(tb, f[1:]...)
+			commands = append(commands, f[1:])
 		}
 	}
+	return commands
 }

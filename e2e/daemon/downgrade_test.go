@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
@@ -233,6 +234,11 @@ func downgradeAndUpgrade(t *testing.T, commit string) {
 	h.command("address", "reserve", "mail", "10.92.0.25")
 	written := h.has()
 
+	if commit == releasetest.OldestInCluster {
+		h.Stop(t)
+		h.Plugin = nil
+		h.host.Exec("sh", "-ec", harness.CodeBlock(t, "../../docs/upgrade-before-1.0.md", "nft delete chain netdev"))
+	}
 	h.serve(before)
 	same(t, "gone back", written, h.has())
 	for name := range used { // the earlier release can use the networks, too
