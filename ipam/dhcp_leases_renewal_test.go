@@ -152,3 +152,29 @@ func TestLeasesAreReacquiredWhenServerReturnsEmpty(t *testing.T) {
 		}
 	}
 }
+
+func TestRenewalIsRecordedWhenDiskWorksAgain(t *testing.T) {
+	for name, silent := range map[string]bool{"server replies": false, "server is silent": true} {
+		t.Run(name, func(t *testing.T) {
+			l := newDHCPHost(t, nil)
+			l.addressFor(leasedPool, "web", "")
+			l.clock = l.clock.Add(30 * time.Minute)
+			l.f.dead = true
+			l.run()
+			l.f.dead = false
+			if silent {
+				l.server.step = func(func() error) error { return dhcp.ErrSilent }
+			}
+			l.clock = l.clock.Add(time.Minute)
+			l.run()
+			if l.due(time.Minute) > 0 {
+				t.Error("the recorded lease is due again")
+			}
+			inMemory := l.only().leases.All()[0].Expires()
+			l.restart()
+			if onDisk := l.only().leases.All()[0].Expires(); !onDisk.Equal(inMemory) {
+				t.Errorf("the lease ends %v, but on disk %v", inMemory, onDisk)
+			}
+		})
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -34,10 +35,18 @@ type Options struct {
 type Bolt struct {
 	path string
 	db   *bbolt.DB
+	file *os.File // file is db's open file, which db closes
 	ops  chan *op
 	quit chan struct{} // Close closes quit to stop the writer
 	done chan struct{} // done is closed when the writer ends
 	once sync.Once
+
+	pageSize int
+
+	// readers is held for reading during each read transaction, and for writing while resync frees pages.
+	readers sync.RWMutex
+	// failed is set while the last commit has failed. Only the writer changes it.
+	failed atomic.Bool
 
 	// commit is db.Update, except in tests that simulate a disk that hangs.
 	commit func(func(*bbolt.Tx) error) error
@@ -57,7 +66,13 @@ func Open(path string, opts Options) (*Bolt, error) {
 	if free {
 		_ = shrink(path, opts) // a file that cannot be copied, for example on a full disk, stays as it is
 	}
-	db, err := openFile(path, options(opts))
+	var file *os.File
+	o := options(opts)
+	o.OpenFile = func(name string, flag int, mode os.FileMode) (_ *os.File, err error) {
+		file, err = os.OpenFile(name, flag, mode)
+		return file, err
+	}
+	db, err := openFile(path, o)
 	if err == nil {
 		err = syncDir(path, opts) // a process that crashed may not have synced the directory
 	}
@@ -72,7 +87,7 @@ func Open(path string, opts Options) (*Bolt, error) {
 		}
 	}
 	b := &Bolt{
-		path: path, db: db, commit: db.Update,
+		path: path, db: db, file: file, pageSize: db.Info().PageSize, commit: db.Update,
 		ops: make(chan *op), quit: make(chan struct{}), done: make(chan struct{}),
 	}
 	go b.write()
@@ -264,6 +279,8 @@ func view[T any](ctx context.Context, b *Bolt, f func(*bbolt.Bucket) (T, error))
 	}
 	ch := make(chan result, 1)
 	go func() {
+		b.readers.RLock()
+		defer b.readers.RUnlock()
 		var a result
 		err := guard(func() error {
 			return b.db.View(func(tx *bbolt.Tx) error {

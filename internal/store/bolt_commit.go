@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
-	"strings"
-	"syscall"
 
 	"go.etcd.io/bbolt"
 )
@@ -68,6 +66,7 @@ func (b *Bolt) write() {
 		if err == nil {
 			err, broken = b.commitBatch(batch)
 		}
+		b.failed.Store(err != nil)
 		for _, o := range batch {
 			if err != nil {
 				o.err = err
@@ -93,6 +92,15 @@ func (b *Bolt) drain(batch []*op) []*op {
 // commitBatch carries out one batch in one transaction. err is set if nothing was written, or the
 // outcome is unknown. broken is set if the file must not be written to again.
 func (b *Bolt) commitBatch(batch []*op) (err, broken error) {
+	if b.failed.Load() {
+		err = b.resync()
+		if errors.Is(err, ErrDamaged) {
+			return err, err
+		}
+		if err != nil {
+			return err, nil
+		}
+	}
 	id := 0
 	err = guard(func() error {
 		return b.commit(func(tx *bbolt.Tx) error {
@@ -121,25 +129,14 @@ func (b *Bolt) commitBatch(batch []*op) (err, broken error) {
 	case errors.Is(err, ErrDamaged):
 		err = fmt.Errorf("%s: %w", b.path, err)
 		return err, err
-	case b.unwritten(err, id):
+	case b.unwritten(id):
 		return fmt.Errorf("%s: %w", b.path, err), nil
 	}
-	// The kernel drops pages that it could not write. So after a failed sync, the content on
-	// disk is unknown until the file is opened again.
-	// Upstream: Linux commit 001e4a8775f6: fs/ext4/page-io.c, ext4_bio_write_page, ext4_finish_bio.
-	err = fmt.Errorf("%s: %w: %w", b.path, ErrUncertain, err)
-	return err, fmt.Errorf("%s: not written since an earlier write failed, restart to check the file: %w", b.path, err)
+	return fmt.Errorf("%s: %w: %w", b.path, ErrUncertain, err), nil
 }
 
-// unwritten reports whether a commit failed without any effect: the disk is full, and the meta page
-// still names an older transaction.
-func (b *Bolt) unwritten(err error, id int) bool {
-	// bbolt does not wrap the cause if it cannot extend the file.
-	full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, syscall.EFBIG) ||
-		strings.HasPrefix(err.Error(), "file resize error")
-	if !full {
-		return false
-	}
+// unwritten reports whether a commit failed without any effect: the meta page still names an older transaction.
+func (b *Bolt) unwritten(id int) bool {
 	now := id
 	verr := guard(func() error {
 		return b.db.View(func(tx *bbolt.Tx) error { now = tx.ID(); return nil })

@@ -356,29 +356,6 @@ func TestAbandonedWriteCausesNoDataRace(t *testing.T) {
 	}
 }
 
-func TestStoreRefusesWritesAfterFailedSync(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s.db")
-	b := open(t, path)
-	mustSet(t, b, "a", "")
-	real := b.commit
-	b.commit = func(f func(*bbolt.Tx) error) error {
-		if err := real(f); err != nil {
-			return err
-		}
-		return errors.New("input/output error")
-	}
-	if err := b.Set(t.Context(), "b", nil); !errors.Is(err, ErrUncertain) || !strings.Contains(err.Error(), path) {
-		t.Errorf("failing put: %v", err)
-	}
-	b.commit = real
-	if err := b.Set(t.Context(), "c", nil); err == nil || errors.Is(err, ErrUncertain) && !strings.Contains(err.Error(), "restart") {
-		t.Errorf("next put: %v", err)
-	}
-	if _, err := b.Get(t.Context(), "a"); err != nil {
-		t.Errorf("reading goes on: %v", err)
-	}
-}
-
 func TestBboltPanicBecomesErrDamaged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s.db")
 	b := open(t, path)

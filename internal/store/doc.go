@@ -20,7 +20,8 @@
 //
 // Calls also return if the disk hangs. Writes are carried out in the order in which they were
 // handed over, so a later write of the same caller is applied after an uncertain one. Only one
-// process at a time can have a file open ([ErrBusy]).
+// process at a time can have a file open ([ErrBusy]). After a failed commit, writes work again as
+// soon as the disk does, unless the file is damaged.
 //
 // # Etcd
 //

@@ -58,6 +58,8 @@ type Lease struct {
 	refused  bool      // the server refused the last extension
 	lost     bool      // no server has granted the lease since a refusal
 	ended    bool      // the lease has expired, and the expiry was counted
+	// unrecorded means that the outcome of an extension could not be written to disk.
+	unrecorded bool
 	// lostByServer means that the server offers the address to others, so it has to be requested anew.
 	lostByServer bool
 	// acknowledged means that the server has acknowledged the lease, not only offered it.

@@ -215,10 +215,11 @@ func (b *Book) extendOne(ctx context.Context, l *Lease) {
 		log.Infof("the lease of %s is extended again", subject)
 		h.renewSoon(b.link, (*Lease).unanswered) // the server replies again, so renew the other leases that got no reply
 	}
-	if errors.Is(err, dhcp.ErrRefused) && !wasWithdrawn {
-		b.record(ctx, l) // store the refusal, so that the lease is not reused after a reboot
-	}
 	if err != nil {
+		newRefusal := errors.Is(err, dhcp.ErrRefused) && !wasWithdrawn // stored, so that the lease is not reused after a reboot
+		if newRefusal || old.unrecorded {
+			b.record(ctx, l)
+		}
 		return
 	}
 	if !sameServer(had, got) { // a new server has replaced the one that granted the lease
@@ -241,12 +242,21 @@ func (b *Book) applyRenewal(a netip.Addr, l *Lease, got dhcp.Lease, err error) (
 	return old, l.Expires(), true
 }
 
-// record writes a lease to disk after the server has replied to a request to extend it.
+// record writes a lease to disk after the server has replied to a request to extend it. If that fails, the lease
+// is due again soon, which repeats the write.
 func (b *Book) record(ctx context.Context, l *Lease) {
 	ctx, cancel := context.WithTimeout(ctx, writeTime)
 	defer cancel()
-	if err := b.Put(ctx, l); err != nil {
+	err := b.Put(ctx, l)
+	if err != nil {
 		b.host.log.WithField("pool", b.subnet.String()).WithError(err).Debug("recording a lease failed")
+	}
+	b.Lock()
+	defer b.Unlock()
+	l.unrecorded = err != nil
+	retry := b.host.now().Add(l.least())
+	if l.unrecorded && retry.Before(l.Next) {
+		l.Next = retry
 	}
 }
 

@@ -70,6 +70,21 @@ func (e *Engine) attachDisks(tb testing.TB) {
 	e.powerOn(tb)
 }
 
+// Ext4Dir returns an empty directory that is an ext4 file system of its own.
+func Ext4Dir(tb testing.TB) string {
+	tb.Helper()
+	d := disk{dir: filepath.Join(tb.TempDir(), "disk")}
+	if err := d.format(); err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() {
+		if err := d.unmount(); err != nil {
+			tb.Error(err)
+		}
+	})
+	return d.dir
+}
+
 func (d disk) image() string { return d.dir + ".ext4" }
 
 // format replaces the directory with a file system that has the same files.

@@ -189,6 +189,7 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 	case p != nil:
 		doc.Phase = hoststatus.Serving
 		doc.HostID = p.hostID
+		doc.WriteError = p.writeError(ctx)
 		doc.WrongSettings = d.settings.warnings()
 		doc.ReplacedForwardRules = p.kernel.ReplacedForwardRules()
 		doc.SetFailed(d.loops.Failed(), metricsLoop)

@@ -23,6 +23,11 @@ func (d Host) Findings() []health.Finding {
 	if d.Phase == Failed {
 		add(d.pluginFailed())
 	}
+	if d.WriteError != "" {
+		f := health.PluginFailed.Of("", "its records cannot be written: %s", d.WriteError)
+		f.Follows = "containers with a weft network may not start; running ones keep their traffic and their leases"
+		add(f.Doing("make the file writable: see `df` and `dmesg` for its disk; the plugin needs no restart, unless the file is damaged"))
+	}
 	for _, l := range d.Failing {
 		add(health.TaskEnded.Of("", "%s", l))
 	}

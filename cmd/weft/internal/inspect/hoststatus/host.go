@@ -37,6 +37,8 @@ type Host struct {
 	RegistrationKept bool `json:"registrationKept,omitempty"`
 	// Failing lists the background tasks that ended and are being restarted, with the reasons.
 	Failing []string `json:"failing"`
+	// WriteError says why the records cannot be written.
+	WriteError string `json:"writeError,omitempty"`
 	// Unserved says why metrics and the web page are not served, although METRICS is set.
 	Unserved string `json:"unserved,omitempty"`
 	// WrongSettings has a line for each wrong setting that does not stop the plugin, with what happens instead.

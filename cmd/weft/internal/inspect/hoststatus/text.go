@@ -166,6 +166,9 @@ func withNotes(rows, lines [][]string) [][]string {
 // drift describes the last comparison of kernel and records, and the repairs.
 func (d Host) drift(form Form) string {
 	var b strings.Builder
+	if d.WriteError != "" {
+		fmt.Fprintf(&b, "the records cannot be written: %s\n", d.WriteError)
+	}
 	for _, l := range d.Failing {
 		fmt.Fprintf(&b, "restarting a failed background task: %s\n", l)
 	}
