@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -121,6 +122,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 	defer cancel()
 	wasBound := p.isBound(r.want)
 	change := p.expectAddress(r)
+	var moving string // the name, once its bound address is found in use
 	var err error
 	for range maxConflicts {
 		var a netip.Prefix
@@ -129,14 +131,15 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 			return a, p, err
 		}
 		if err = i.checkConflict(ctx, p, r, a.Addr()); err == nil {
+			i.rebind(ctx, p, moving, a.Addr())
 			i.reportChange(p, change, a.Addr())
 			return a, p, i.holdStatic(ctx, p, r)
 		}
 		if shared := i.checkSharedIdentity(p, r, a.Addr(), err); shared != nil {
 			return netip.Prefix{}, nil, errors.Join(shared, i.undoAssign(ctx, r.id, a.Addr()))
 		}
-		// Somebody else uses the address: release it and try the next one. A name keeps its binding for the next time,
-		// unless this request created the binding.
+		// Somebody else uses the address: release it and try the next one.
+		moving = cmp.Or(moving, p.nameAt(r, a.Addr()))
 		if ctx.Err() == nil { // after a canceled probe, it is unknown whether the address is in use
 			i.noteConflict(r, a.Addr(), err)
 			change.noteConflict(a.Addr(), err)

@@ -33,6 +33,7 @@ func (i *IPAM) beginLeaseRequest(ctx context.Context, p *pool, r addressRequest)
 		EndpointFollows: r.kind == book.Explicit && i.onlyOwnDriver(p),
 	}
 	q.static = i.staticRanges(ctx, p)
+	i.preferBoundStatic(ctx, q, m.bound)
 	if inRanges(q.static, q.rules.Fixed()) { // choosing a client would take it, and its lease, from the name's other network
 		return q, nil
 	}

@@ -63,7 +63,7 @@ func (i *IPAM) useFallback(ctx context.Context, q *leaseRequest, fallback netipx
 	q.noteOutage()
 	r.id = p.WithRange(fallback)
 	if r.avoid.IsValid() {
-		r.name = "" // the container's name keeps its binding for the next start
+		r.name = "" // the name moves after the probe
 	} else if fallback.Contains(r.former) {
 		r.want, r.kind = r.former, book.Named
 	}

@@ -59,6 +59,7 @@ func (i *IPAM) useStatic(ctx context.Context, q *leaseRequest, obsolete []idleLe
 		i.log.WithError(err).Debug("recording a static address failed")
 	}
 	i.releaseIdle(ctx, obsolete)
+	i.unbindStaticElsewhere(ctx, q, a)
 	i.recordDisplaced(ctx, formerNames, displacement{Address: a, By: q.name})
 	i.forgetDisplaced(ctx, q.name, p.Prefix)
 	p.leases.ForgetAddress(ctx, a)

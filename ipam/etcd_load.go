@@ -40,6 +40,9 @@ func (i *IPAM) loadShared(ctx context.Context) error {
 	for name := range all.Tables {
 		i.loadSpaceLocked(all, name)
 	}
+	for _, p := range i.poolsWhere(space.Pool.Shared) {
+		i.rebindLoaded(ctx, p, nil)
+	}
 	for name, err := range all.Unreadable {
 		i.log.WithError(err).Warnf("address space %s cannot be read; the next request for it tries again", name)
 	}

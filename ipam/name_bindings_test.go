@@ -181,7 +181,7 @@ func TestOldestUnusedNamesAreEvictedAtLimit(t *testing.T) {
 	}
 }
 
-// While a LAN device uses the address that is bound to a name, the container gets another address. If the address is
+// If a LAN device uses the address that is bound to a name, the name moves to another address. If the address is
 // reserved, the request fails.
 func TestLANConflictSkipsBoundButFailsReservedAddress(t *testing.T) {
 	h := newTestHost(t)
@@ -206,7 +206,7 @@ func TestLANConflictSkipsBoundButFailsReservedAddress(t *testing.T) {
 	}
 	usedOnLAN = false
 	h.do("free " + id + " 10.1.0.2")
-	for name, want := range map[string]string{"web": "10.1.0.1/24", "db": "10.1.0.20/24"} {
+	for name, want := range map[string]string{"web": "10.1.0.2/24", "db": "10.1.0.20/24"} {
 		if got := h.addressFor(id, name, ""); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}

@@ -114,6 +114,7 @@ func (i *IPAM) withFormerNames(ctx context.Context, k space.Pool, parents []stri
 func (i *IPAM) applySavedBindings(ctx context.Context, p *pool, r *addressRequest) (own []savedbindings.Entry) {
 	parents := i.parentsOf(p.Pool)
 	entries := i.savedBindings.In(p.Pool, i.withFormerNames(ctx, p.Pool, parents), i.now())
+	entries = append(entries, i.savedStaticOfFormerLinks(ctx, p)...)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.parents = parents

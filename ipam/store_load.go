@@ -129,9 +129,16 @@ func (i *IPAM) loadAddresses(ctx context.Context, pools map[space.Pool]*pool, ex
 	for _, p := range pools {
 		p.Restored()
 	}
-	return disk.Names(ctx, i.store, pools, func(p *pool, b book.Binding) error {
+	err = disk.Names(ctx, i.store, pools, func(p *pool, b book.Binding) error {
 		return i.loadName(ctx, p, b, holders[holding{p, b.Address}])
 	})
+	if err != nil {
+		return err
+	}
+	for _, p := range pools {
+		i.rebindLoaded(ctx, p, holders)
+	}
+	return nil
 }
 
 // loadAddress adds an address that has a record.

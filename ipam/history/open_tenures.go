@@ -74,3 +74,19 @@ func (h *History) addresses(k pool) (list []netip.Addr) {
 	}
 	return list
 }
+
+// OpenWithName returns the open tenures of a pool whose container is known.
+func (h *History) OpenWithName(space string, prefix netip.Prefix) (list []Tenure) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p := h.open.pools[pool{space, prefix}]
+	if p == nil {
+		return nil
+	}
+	for a, t := range p.All {
+		if t.rest.Name != "" {
+			list = append(list, *h.open.at(Address{space, prefix, a}))
+		}
+	}
+	return list
+}

@@ -12,7 +12,7 @@ import (
 type Request struct {
 	Client   string     // the result of ChooseClient
 	Numbered bool       // the client has no name
-	IP       netip.Addr // the address of --ip, or of a pin
+	IP       netip.Addr // the address of --ip or of a pin, or the static one that the name keeps
 	Reserved netip.Addr // the address that is reserved for the client's name
 	Previous netip.Addr // the address that the client had last
 	// EndpointFollows means that the driver will pass on the container's MAC address, and can still refuse it then.
@@ -72,6 +72,13 @@ type IdleLease struct {
 
 // Held reports whether the server probably still holds the address for this host.
 func (l IdleLease) Held() bool { return l.Releasable && !l.Released && !l.Expired }
+
+// KeepsStatic reports whether a container without a fixed address gets the address of its name without DHCP. A static
+// range may also cover leases, and dhcp_fallback, whose addresses last only for an outage.
+func KeepsStatic(r Records, bound netip.Addr) bool {
+	leased := slices.ContainsFunc(r.Idle, func(l IdleLease) bool { return l.Address == bound })
+	return r.isStatic(bound) && !leased && !r.Fallback.Contains(bound) && !r.unavailable(bound)
+}
 
 func (r Records) isStatic(a netip.Addr) bool {
 	return slices.ContainsFunc(r.Static, func(static netipx.IPRange) bool { return static.Contains(a) })
