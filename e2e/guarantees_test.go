@@ -44,7 +44,7 @@ type searchPlan struct {
 // DHCP, and those about probes and cards with a range too. Choose them again when the scenario changes.
 const (
 	projectSeeds = "1,4,7,10,13,16,19,22"
-	lanSeeds     = "8,33,75,84,164,249,263,426,1349,1616,1931,1949,2124,2249,2703,2996"
+	lanSeeds     = "8,9,33,75,84,164,249,263,426,1349,1616,1931,1949,2124,2249,2703,2996"
 )
 
 var searchPlans = []searchPlan{

@@ -80,7 +80,8 @@ func (r *runner) step(e Event) error {
 	if r.way == Pinned {
 		return r.checkPaths()
 	}
-	for _, check := range []func() error{r.checkConflicts, r.checkLeases, r.checkRouterIsNotFlooded, r.checkSecondCard, r.checkPaths} {
+	checks := []func() error{r.checkConflicts, r.checkBindings, r.checkLeases, r.checkRouterIsNotFlooded, r.checkSecondCard, r.checkPaths}
+	for _, check := range checks {
 		if err := check(); err != nil {
 			return err
 		}

@@ -57,7 +57,7 @@ func (m *model) possibleOnLAN(e Event) bool {
 	running := c != nil && c.running
 	named := e.Container != unnamed
 	if m.lastRelease {
-		return e.Option == "" && s.ipv6 != bySLAAC && slices.Contains([]Kind{up, down, run, stop, start, remove, upgrade}, e.Kind)
+		return e.Option == "" && s.ipv6 != bySLAAC && slices.Contains([]Kind{up, down, run, stop, start, remove, printerTakes, upgrade}, e.Kind)
 	}
 	switch e.Kind {
 	case lastRelease:

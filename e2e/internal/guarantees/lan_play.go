@@ -185,6 +185,7 @@ func (r *runner) reserve(e Event) error {
 	ip := r.addressFor(e)
 	r.model.networks[e.Network].reserved[e.Container] = ip.String()
 	r.addresses.displace(attachment{e.Container, e.Network}, ip)
+	r.displaceStatic(ip)
 	for name, c := range r.clients {
 		if name == e.Container || c.last == ip {
 			c.giveWay(r.model.routerAnswers())

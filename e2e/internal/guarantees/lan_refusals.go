@@ -18,7 +18,7 @@ func (r *runner) excusesLANRefusal(at attachment, refusal error) bool {
 		return true
 	case fixed.IsValid() && (r.userOf(fixed) != "" || r.site.deviceAt(fixed) != nil || m.reservedForOther(at, fixed)):
 		return true
-	case !n.dhcp, m.static && staticRange.Contains(fixed):
+	case !n.dhcp, m.static && staticRange.Contains(fixed), r.promisedStatic(at).IsValid():
 		return false
 	case !m.routerAnswers():
 		return !r.startsWithoutServer(at) && (!n.fallback || fixed.IsValid()) || r.site.deviceAt(c.last) != nil
@@ -101,6 +101,7 @@ func (r *runner) noteRefusal(at attachment) {
 	}
 	if fixed.IsValid() && r.site.deviceAt(fixed) != nil {
 		r.addresses.displace(at, fixed)
+		r.displaceStatic(fixed)
 	}
 	for name, c := range r.clients {
 		concerned := name == at.container || fixed.IsValid() && c.last == fixed && r.userOf(fixed) == ""

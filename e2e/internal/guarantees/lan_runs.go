@@ -158,14 +158,15 @@ func (r *runner) checkRangeStart(started *lanRun) error {
 	return r.observeBesideDevices(r.addresses, started, started.address)
 }
 
-// observeBesideDevices compares an address with its promise, unless a device has made weft avoid an address. The
-// container then has another one only for this run.
+// observeBesideDevices compares an address with its promise, unless a device has taken the promised one. The new
+// address is then promised instead.
 func (r *runner) observeBesideDevices(promises promisedAddresses, started *lanRun, got address) error {
-	promise := promises[started.attachment]
-	taken := r.site.printer.ip
-	if !slices.Contains(containerNames, started.container) || taken.IsValid() && (promise == nil || promise.ip == taken) {
-		delete(promises, started.attachment)
+	if !slices.Contains(containerNames, started.container) {
 		return promises.checkNotPromisedToOthers(started.attachment, got.ip)
+	}
+	promise := promises[started.attachment]
+	if promise != nil && promise.ip == r.site.printer.ip {
+		delete(promises, started.attachment)
 	}
 	if chosen := chosenMAC(started.container); promise != nil && (promise.mac == chosen || got.mac == chosen) {
 		promise.mac = got.mac

@@ -92,7 +92,8 @@ var stories = []string{
 	"stop A; remove B; reserve B NET ip-of-A; run B NET; start A; stop B; forget B NET",
 	"remove A; forget A NET; job NET; run A NET",
 	"run B NET; recreate B; stop B; remove A; release-removed; start B",
-	"remove A; run A NET ip-static; static NET; plugin-killed|-; start A; time-passes hours",
+	"remove A; run A NET ip-static; static NET; plugin-killed|-; start A; time-passes hours; " +
+		"remove A; reserve A NET ip-static; run A NET; down NET; up NET; run A NET",
 	"remove A; router-reserves|- A mac; run A NET mac; plugin-killed|-; time-passes hours; recreate A",
 	"remove B; run B NET ip-of-A; remove B",
 	// Time passes.

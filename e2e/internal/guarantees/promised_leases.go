@@ -22,6 +22,7 @@ const (
 type dhcpClient struct {
 	mac, clientID string     // weft's choice, once it was seen
 	promised      netip.Addr // the address that it must get again, if any
+	static        staticPromise
 	runs          int
 	countUnknown  bool // it is open which run weft takes for the first, as after weft address forget
 
@@ -49,6 +50,7 @@ func (r *runner) client(name string) *dhcpClient {
 // giveWay ends the promises about a lease, which weft may release now or later. heard says that the router would hear it.
 func (c *dhcpClient) giveWay(heard bool) {
 	c.promised = netip.Addr{}
+	c.static = staticPromise{}
 	c.mustHold = false
 	c.idle = c.idle && heard
 }
@@ -93,6 +95,10 @@ func (r *runner) leaseFallsIdle(ended *lanRun, withEngine bool) {
 // checkLeasedStart compares a start on a DHCP network with the promises, and makes the new ones.
 func (r *runner) checkLeasedStart(started *lanRun) error {
 	name, c := started.container, r.client(started.container)
+	if want := r.promisedStatic(started.attachment); want.IsValid() && started.ip != want {
+		return violationf(addressStays, "%s had the static address %s, and now has %s", name, want, started.ip)
+	}
+	c.static = staticPromise{}
 	if fallbackRange.Contains(started.ip) {
 		taken := r.site.deviceAt(c.last) != nil
 		if r.routerIsAsked() || r.startsWithoutServer(started.attachment) && !taken {
@@ -107,6 +113,7 @@ func (r *runner) checkLeasedStart(started *lanRun) error {
 	if r.model.static && staticRange.Contains(started.ip) {
 		c.giveWay(false)
 		c.countUnknown = true
+		r.promiseStatic(started)
 		return nil
 	}
 	if r.model.chosenMACOf(name) == "" {

@@ -11,12 +11,18 @@ import (
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
-// shownStatus is the part of weft status --json that tells a user about leases and conflicts.
+// shownStatus is the part of weft status --json that tells a user about bindings, leases and conflicts.
 type shownStatus struct {
 	Pools []struct {
-		DHCP struct{ Leases []shownLease }
+		Names []shownBinding
+		DHCP  struct{ Leases []shownLease }
 	}
 	Endpoints []struct{ Conflicts []shownConflict }
+}
+
+type shownBinding struct {
+	Name    string
+	Address netip.Addr
 }
 
 type shownLease struct {
@@ -33,6 +39,18 @@ type shownConflict struct {
 func (r *runner) status() (s shownStatus) {
 	waittest.For(r.t, "weft's status", func() error { return admin.Get(r.t.Context(), r.engine.adminSocket(), admin.PathStatus, &s) })
 	return s
+}
+
+// addressesOf returns the addresses that are bound to or reserved for a name.
+func (s shownStatus) addressesOf(name string) (list []netip.Addr) {
+	for _, pool := range s.Pools {
+		for _, b := range pool.Names {
+			if b.Name == name {
+				list = append(list, b.Address)
+			}
+		}
+	}
+	return list
 }
 
 // lease returns the lease of an address, which is empty if there is none.
