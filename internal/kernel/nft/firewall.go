@@ -315,6 +315,9 @@ func (f *Firewall) replace(ctx context.Context, set datapath.Set, add []datapath
 			del = append(del, e)
 		}
 	}
+	if f.leaveToRenewLocked(set, add, del) {
+		return nil
+	}
 	// Tables of another version are left to Renew, and damaged ones to repair, which logs the damage. Only the guard
 	// cannot wait, because forwarding is about to be turned on.
 	if set != ruleset.SetGuard && len(del) == 0 && len(f.missingLocked(add)) == 0 {

@@ -404,6 +404,9 @@ func TestFirewallUpgradeKeepsElementsAndFlows(t *testing.T) {
 
 	before := ns.Exec("nft", "-a", "list", "ruleset")
 	f := openFirewall(t)
+	if err := f.SetGuestLinks(t.Context(), []string{"vmnet8"}); err != nil {
+		t.Fatal(err)
+	}
 	if d := cmp.Diff(before, ns.Exec("nft", "-a", "list", "ruleset")); d != "" {
 		t.Errorf("the table changed before its elements were known:\n%s", d)
 	}
@@ -419,6 +422,9 @@ func TestFirewallUpgradeKeepsElementsAndFlows(t *testing.T) {
 	}
 	if !f.have[datapath.Element{Set: ruleset.SetUplinks, Link: "br0"}] {
 		t.Error("the uplink is gone")
+	}
+	if out := ns.Exec("nft", "list", "set", "inet", "weft", "guest_links"); !strings.Contains(out, "vmnet8") {
+		t.Errorf("the new table lacks the link of guests: %s", out)
 	}
 	for set, want := range map[string]string{
 		"asked_udp4": "10.1.0.2 . 10.1.0.3 . 5000 . 53 timeout 1h30m",

@@ -33,6 +33,22 @@ func (f *Firewall) Renew(ctx context.Context, need []datapath.Element) error {
 	return nil
 }
 
+// leaveToRenewLocked reports whether a change has to wait for Renew, and then notes it for the new tables. The first read
+// of the kernel already refreshes the links of host access, which tables of another version may lack.
+func (f *Firewall) leaveToRenewLocked(set datapath.Set, add, del []datapath.Element) bool {
+	ofHostAccess := set == ruleset.SetGuestLinks || set == ruleset.SetEngineBridges
+	if !ofHostAccess || !f.old || f.intact {
+		return false
+	}
+	for _, e := range del {
+		delete(f.have, e)
+	}
+	for _, e := range add {
+		f.have[e] = true
+	}
+	return true
+}
+
 // RenewUnused replaces the tables of another version that Renew has left. It keeps their elements, which Owned then
 // shows to repair.
 func (f *Firewall) RenewUnused(ctx context.Context) error {
