@@ -141,7 +141,7 @@ func checkPublisherLocked(name string, list []attached) error {
 		return fmt.Errorf("container %s: an egress gateway has its ports on its second network, and has none of this plugin; "+
 			"connect it to one, or create it again with -p", name)
 	case slices.ContainsFunc(list, func(a attached) bool { return len(a.e.closedPorts) > 0 }):
-		return fmt.Errorf("container %s: a disconnect has closed its published ports; first type: %s", name, remedy.Restart(name))
+		return fmt.Errorf("container %s: a disconnect has closed its published ports; %s", name, remedy.Restart(name).Text("first type: "))
 	case driver:
 		return fmt.Errorf("container %s: its default route, and with it its ports, is not on a network of this plugin; "+
 			"disconnect the other network, or create the container again with -p", name)

@@ -79,7 +79,7 @@ func adviseOnOtherAddress(err *leases.OtherAddressError, container string, subne
 	case generatedname.Match(container):
 		return fmt.Errorf("use --ip %s, or run `docker start %s`: %w", err.Offered, container, err)
 	}
-	return fmt.Errorf("run `%s`, or create the container again, and it gets %s: %w", remedy.Start(container), err.Offered, err)
+	return fmt.Errorf("%s`, or create the container again, and it gets %s: %w", remedy.Start(container).Text("run `"), err.Offered, err)
 }
 
 // adviseOnSilence adds what to do to the error that no DHCP server answered. Other errors stay as they are.

@@ -104,7 +104,7 @@ func restartAdvice(status hoststatus.Host, addresses []netip.Addr) string {
 	var advice strings.Builder
 	var containers []remedy.Container
 	for _, a := range addresses {
-		switch c := (remedy.Container{Name: owners[a]}); {
+		switch c := (remedy.Container{Name: owners[a], Uninspected: true}); {
 		case c.Name == "":
 			fmt.Fprintf(&advice, "Restart the container at %s.\n", a)
 		case !slices.Contains(containers, c):
@@ -112,8 +112,8 @@ func restartAdvice(status hoststatus.Host, addresses []netip.Addr) string {
 		}
 	}
 	if len(containers) > 0 {
-		advice.WriteString("If a container was started with --rm, save its data first.\n")
-		fmt.Fprintf(&advice, "Next: %s\n", remedy.RestartAll(containers...))
+		restart := remedy.RestartAll(containers...)
+		fmt.Fprintf(&advice, "Note: %s.\nNext: %s\n", restart.Caution, restart.Command)
 	}
 	return advice.String()
 }

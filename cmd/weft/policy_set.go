@@ -71,8 +71,9 @@ func openedNote(was, now string) string {
 func closedPortsNote(saved []status.KeptPorts, network string) (notes string) {
 	for _, k := range saved {
 		if k.Network == network && k.LostPolicy == "" {
-			notes += fmt.Sprintf("# %s of %s opens at its next start: run `weft publish %[2]s %[1]s`, or %[3]s\n",
-				strings.Join(k.Ports, " "), k.Container, remedy.Restart(k.Container))
+			restart := remedy.Restart(k.Container)
+			notes += fmt.Sprintf("# %s of %s opens at its next start: run `%s`, or `weft publish %[2]s %[1]s`; %[4]s\n",
+				strings.Join(k.Ports, " "), k.Container, restart.Command, restart.Caution)
 		}
 	}
 	return notes

@@ -99,7 +99,7 @@ func TestPolicySetNotesClosedPortsOnRecreatedNetwork(t *testing.T) {
 	x.Must(t, "NetworkDriver.DeleteNetwork", `{"NetworkID":"`+servetest.HexID("shop")+`"}`)
 	x.Network("again", 6, "")
 	says("8080:80/tcp of web stays closed", "status", "networks")
-	says("# 8080:80/tcp of web opens at its next start: run `weft publish web 8080:80/tcp`, or docker restart web", "policy", "set", servetest.HexID("again"), file)
+	says("# 8080:80/tcp of web opens at its next start: run `docker restart web`", "policy", "set", servetest.HexID("again"), file)
 }
 
 func TestPolicyCommandsNoteThatEngineEgressBypassesPolicy(t *testing.T) {

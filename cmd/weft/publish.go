@@ -51,7 +51,7 @@ back whenever a container with this name starts on the network. Otherwise they e
 		case container.ID == "":
 			return fmt.Errorf("container %s: no such container; see docker ps", words[0])
 		case container.State.Status != "running" && container.State.Status != "paused":
-			return fmt.Errorf("container %s: not running; run %s first", container.Name, remedy.Start(container.Name))
+			return fmt.Errorf("container %s: not running; %s first", container.Name, remedy.Start(container.Name).Text("run "))
 		}
 		req.AutomaticPools = automaticPools(ctx, e, container)
 		var a publish.Answer

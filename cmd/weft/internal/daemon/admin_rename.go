@@ -27,7 +27,7 @@ func (p *components) rename(ctx context.Context, from, to string) (string, error
 		lines = append(lines, fmt.Sprintf("port %s is remembered for the next start of %s", port, to))
 	}
 	if needsRestart {
-		lines = append(lines, fmt.Sprintf("%s still runs as it started; type: %s", to, remedy.Restart(to)))
+		lines = append(lines, fmt.Sprintf("%s still runs as it started; %s", to, remedy.Restart(to).Text("type: ")))
 	}
 	if len(lines) > 0 {
 		return strings.Join(lines, "\n"), nil

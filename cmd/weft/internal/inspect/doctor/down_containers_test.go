@@ -44,17 +44,25 @@ func TestRestartAdviceSuitsTheContainer(t *testing.T) {
 		"web":     "docker restart web sidecar",
 		webTask:   "docker service update --force web",
 		"job":     "save your data with docker cp before you restart job:",
-		"unknown": "docker restart unknown sidecar (if it was started with --rm",
+		"unknown": "docker restart unknown sidecar",
 	} {
 		c := listedContainer(name, "running", "lan")
 		c.Endpoints = []engine.Endpoint{{ID: "e1"}}
 		f := factsWithContainers(listedContainer("sidecar", "running", "container:"+name), c)
 		delete(f.autoRemove, "unknown")
 		f.faults = map[string]explain.Faults{name: {Interfaces: []string{"eth0 is down"}, NoResolver: true}}
-		f.Plugins[0].Endpoints = []status.Endpoint{{ID: "e1", ClosedPorts: []string{"80"}}}
+		f.Plugins[0].Endpoints = []status.Endpoint{{ID: "e1", Container: name, ClosedPorts: []string{"80"}}}
 		wantAdvice(t, checkCutOffContainers(f), want)
 		wantAdvice(t, checkResolvers(f), want)
 		wantAdvice(t, checkPlugins(f), want)
+		for _, got := range slices.Concat(checkCutOffContainers(f), checkResolvers(f), checkPlugins(f)) {
+			if strings.Contains(got.Follows, "--rm") != (name == "unknown") || strings.Contains(got.Follows, "every replica") != (name == webTask) {
+				t.Errorf("%s: wrong caution in %q", name, got.Follows)
+			}
+			if got.Do != want && !strings.HasSuffix(got.Do, "; then: docker restart job sidecar") {
+				t.Errorf("%s: %q does not end with the command", name, got.Do)
+			}
+		}
 	}
 }
 
@@ -70,7 +78,7 @@ func TestAdviceForSidecarDependsOnItsOwner(t *testing.T) {
 		f.strandedSidecars = []engine.Container{sidecar}
 		wantAdvice(t, checkSidecars(f), c.ifStranded)
 		f.Stopped = map[string]engine.Container{"sidecar": failedContainer("cannot join network namespace", true)}
-		wantAdvice(t, checkFailedStarts(f), c.ifDown)
+		wantAdvice(t, checkFailedStarts(f), ifWanted+c.ifDown)
 	}
 }
 
@@ -96,7 +104,7 @@ func TestCrashesAreReportedButStopsAreNot(t *testing.T) {
 		want         string
 	}{
 		{engine.ContainerState{Restarting: true, ExitCode: 1}, false, "look for the reason with `docker logs web`"},
-		{engine.ContainerState{ExitCode: 1}, true, "look for the reason with `docker logs web`; then: docker start web"},
+		{engine.ContainerState{ExitCode: 1}, true, "look for the reason with `docker logs web`; " + ifWanted + "docker start web"},
 		{engine.ContainerState{Restarting: true}, false, ""},
 		{engine.ContainerState{ExitCode: 137}, false, ""},
 	} {

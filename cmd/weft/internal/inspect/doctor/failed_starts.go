@@ -111,7 +111,9 @@ func checkDetachedContainers(f Facts) (list []health.Finding) {
 		finding := health.ContainerDetached.Of("container "+c.Name, "%s", network).About(c.ID)
 		finding = finding.Doing("docker network connect %s %s", network, c.Name)
 		if remedy.IsTask(c.Name) {
-			finding.Do = remedy.Restart(c.Name)
+			advice := remedy.Restart(c.Name)
+			finding.Do = advice.Command
+			finding.Follows += "; " + advice.Caution
 		}
 		list = append(list, finding)
 	}
@@ -123,6 +125,8 @@ func (f Facts) startFailed(c engine.Container) bool {
 	stopped := f.Stopped[c.ID]
 	return stopped.Restarts() && stopped.State.Error != "" && !stopped.State.Running
 }
+
+const ifWanted = "if it should run, fix the error, then: "
 
 // checkFailedStarts finds containers with a restart policy whose last start has failed, whatever the cause.
 func checkFailedStarts(f Facts) (list []health.Finding) {
@@ -145,6 +149,9 @@ func checkFailedStarts(f Facts) (list []health.Finding) {
 		if isSidecar(c) {
 			finding.Do = f.afterOwner(c, finding.Do)
 		}
+		if !f.causedByWeft(f.Stopped[c.ID].State.Error) { // The user may have given the container up.
+			finding.Do = ifWanted + finding.Do
+		}
 		list = append(list, finding)
 	}
 	return list
@@ -162,7 +169,7 @@ func checkCrashes(f Facts) (list []health.Finding) {
 			finding.Follows = "Docker starts it again, with growing pauses"
 			list = append(list, finding.Doing("look for the reason with `docker logs %s`", c.Name))
 		case f.outOfRetries[id]:
-			list = append(list, finding.Doing("look for the reason with `docker logs %s`; then: docker start %[1]s", c.Name))
+			list = append(list, finding.Doing("look for the reason with `docker logs %s`; "+ifWanted+"docker start %[1]s", c.Name))
 		}
 	}
 	return list

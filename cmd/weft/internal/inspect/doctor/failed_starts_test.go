@@ -33,7 +33,7 @@ func TestFailedStartsAndLostNetworksHaveCommands(t *testing.T) {
 		"refused":                {"lan", "lan", noLease, true, []string{start}},
 		"plugin disabled":        {"lan", "lan", "plugin weft:latest found but disabled", true, []string{start}},
 		"no restart policy":      {"lan", "lan", noLease, false, nil},
-		"another cause":          {"lan", "lan", "executable file not found", true, []string{start}},
+		"another cause":          {"lan", "lan", "executable file not found", true, []string{"if it should run, fix the error, then: " + start}},
 		"failed at Join":         {"lan", "", killed, true, []string{connect, connect + " && " + start}},
 		"lost one of two":        {"lan", "bridge", killed, false, []string{connect}},
 		"runs without a network": {"lan", "", "", false, []string{connect}},

@@ -42,6 +42,12 @@ func TestAdviceForTruncatedStoreHasItsPathOnTheHost(t *testing.T) {
 	}
 }
 
+func TestAdviceForDamagedFileOfThisBootNamesNoBackup(t *testing.T) {
+	host := hoststatus.Host{Phase: hoststatus.Failed, Error: "open store /data/run-1a-2b.db: " + store.ErrDamaged.Error()}
+	wantAdvice(t, host.Findings(), "move that file away")
+	wantAdvice(t, checkPlugins(Facts{Plugins: []Plugin{{Socket: "/state/admin.sock", Host: host}}}), "type `mv /state/run-1a-2b.db ")
+}
+
 // btrfs has no limit for inodes.
 func TestFullDiskReportsOnlyWhatIsScarce(t *testing.T) {
 	for want, p := range map[string]Plugin{

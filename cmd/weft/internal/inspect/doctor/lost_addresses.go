@@ -23,7 +23,7 @@ func checkLostAddresses(f Facts) (list []health.Finding) {
 				continue
 			}
 			finding := health.AddressLost.Of("container "+c.Name, "%s on network %s", a, e.NetworkName).About(c.ID)
-			finding.Do = f.restartAdvice(c.Name)
+			finding = finding.RestartingBy(f.restartAdvice(c.Name))
 			if fixed := e.IPAMConfig; a.Is4() && fixed.IPv4Address != "" || a.Is6() && fixed.IPv6Address != "" {
 				finding.Follows += "; if the other host uses this fixed address, a restart fails: create the container with another one"
 			}

@@ -20,8 +20,9 @@ func checkMissingIPv6Leases(f Facts) (list []health.Finding) {
 				continue
 			}
 			finding := health.IPv6LeaseMissing.Of("container "+c.Name, "on network %s", e.NetworkName).About(c.ID)
-			list = append(list, finding.Doing("when the DHCPv6 server is back: %s; "+
-				"if the LAN has a new prefix, create the network again with weft network create %s --lan --ipv6", f.restartAdvice(c.Name), e.NetworkName))
+			restart := f.restartAdvice(c.Name).Text("when the DHCPv6 server is back: ")
+			list = append(list, finding.Doing("%s; "+
+				"if the LAN has a new prefix, create the network again with weft network create %s --lan --ipv6", restart, e.NetworkName))
 		}
 	}
 	return list

@@ -64,7 +64,8 @@ func checkNewRouters(f Facts) (list []health.Finding) {
 			finding := health.RouterChanged.Of(subject, "it has %s, and the router is %s", found.Present, found.New).About(id)
 			finding.Do = "weft network follow-router " + name + " on"
 			if len(containers) > 0 {
-				finding.Do += " && " + f.restartAdvice(containers...)
+				finding.Do += " && docker restart CONTAINER"
+				finding = finding.RestartingBy(f.restartAdvice(containers...))
 			}
 			list = append(list, finding)
 		}

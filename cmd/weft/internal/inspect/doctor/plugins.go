@@ -70,8 +70,12 @@ func checkPlugins(f Facts) (list []health.Finding) {
 // damagedStoreAdvice has the file's path on the host. The plugin's error has the one in its own mount namespace.
 func damagedStoreAdvice(p Plugin) string {
 	path := filepath.Join(filepath.Dir(p.Socket), p.DamagedFile())
-	return "restore the file from a backup; or type `" + steps.Line("mv", path, path+".damaged") + "`, " +
+	advice := "type `" + steps.Line("mv", path, path+".damaged") + "`, " +
 		"and once weft status works, `weft network restore`; for what that cannot bring back, see docs/install.md, Lost records"
+	if p.BootFileDamaged() {
+		return advice
+	}
+	return "restore the file from a backup; or " + advice
 }
 
 // installed returns the names that an unresponsive plugin may have in the engine. If its socket does not identify

@@ -9,35 +9,31 @@ import (
 
 // restartAdvice says how to restart containers. Each is followed by those that share its network namespace, which would
 // stay in the old one.
-func (f Facts) restartAdvice(names ...string) string {
+func (f Facts) restartAdvice(names ...string) remedy.Advice {
 	var list []remedy.Container
 	for _, name := range names {
 		for _, member := range f.restartOrder(name) {
-			c := remedy.Container{Name: member, AutoRemove: f.autoRemove[member]}
+			c := remedy.Container{Name: member, AutoRemove: f.autoRemove[member], Uninspected: f.isUninspected(member)}
 			list = slices.DeleteFunc(list, func(earlier remedy.Container) bool { return earlier == c })
 			list = append(list, c)
 		}
 	}
-	advice := remedy.RestartAll(list...)
-	if slices.ContainsFunc(list, f.isUninspected) {
-		advice += remedy.Caution
-	}
-	return advice
+	return remedy.RestartAll(list...)
 }
 
 // isUninspected reports whether a container runs, and doctor could not find out whether it has --rm.
-func (f Facts) isUninspected(c remedy.Container) bool {
-	if _, known := f.autoRemove[c.Name]; known || f.Engine == nil {
+func (f Facts) isUninspected(name string) bool {
+	if _, known := f.autoRemove[name]; known || f.Engine == nil {
 		return false
 	}
-	return slices.ContainsFunc(f.Engine.Containers, func(o engine.Container) bool { return o.Name == c.Name && hasProcess(o) })
+	return slices.ContainsFunc(f.Engine.Containers, func(o engine.Container) bool { return o.Name == name && hasProcess(o) })
 }
 
 // restartOrder returns a container's name, and then those of its running sidecars. It omits these if no docker restart
 // will name the container itself.
 func (f Facts) restartOrder(name string) []string {
 	names := []string{name}
-	if f.Engine == nil || f.autoRemove[name] || remedy.IsTask(name) {
+	if f.Engine == nil || remedy.IsTask(name) {
 		return names
 	}
 	for _, c := range slices.Backward(f.Engine.Containers) { // The oldest is last, and a sidecar may have a sidecar.

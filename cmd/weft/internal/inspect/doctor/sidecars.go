@@ -84,7 +84,8 @@ func checkSidecars(f Facts) (list []health.Finding) {
 		}
 		finding := health.ContainerCutOff.Of("container "+c.Name, "it shares the network of %s", cause).About(c.ID)
 		finding.Follows = "it has no traffic: with --network container:, Docker leaves it in the other's old network namespace"
-		finding.Do = f.afterOwner(c, f.restartAdvice(c.Name))
+		finding = finding.RestartingBy(f.restartAdvice(c.Name))
+		finding.Do = f.afterOwner(c, finding.Do)
 		list = append(list, finding)
 	}
 	return list

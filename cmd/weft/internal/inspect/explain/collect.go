@@ -158,11 +158,12 @@ func (c *collector) open(ctx context.Context, e *engine.Engine, s *Side, contain
 		}
 		return nettrace.Here()
 	}
-	pid, err := e.Process(ctx, container.ID)
+	details, err := e.Inspect(ctx, container.ID)
 	if err != nil {
 		return nil, err
 	}
-	p, err := nettrace.Of(pid)
+	s.autoRemove = details.HostConfig.AutoRemove
+	p, err := nettrace.Of(details.State.Pid)
 	if err == nil && p.Same(c.here) {
 		s.Kind = ThisHost // the container uses the host's network
 	}

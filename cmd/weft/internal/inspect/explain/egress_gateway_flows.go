@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
-	"github.com/weftnet/weft/internal/remedy"
 )
 
 // readGatewayFlows reads what the egress gateway tracks from the sender to the receiver.
@@ -41,7 +40,7 @@ func (w *pathCheck) checkGatewayFlows() {
 	why := fmt.Sprintf("a running flow began before the egress gateway %s had its NAT rule, so only new flows are masqueraded", name)
 	do := w.zoneRemedy()
 	if probe.Zone != 0 {
-		do = remedy.Restart(name) + "; it must set its conntrack zone after its MASQUERADE rule (docs/egress.md)"
+		do = w.WayOut.restartAdvice() + "; it must set its conntrack zone after its MASQUERADE rule (docs/egress.md)"
 	}
 	w.block(name, cause{StaleFlow, name, why, do})
 }

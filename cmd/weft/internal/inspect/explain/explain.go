@@ -134,7 +134,7 @@ func (w *pathCheck) checkRunning() {
 			return
 		}
 		if s.Kind == Container && s.State != "running" {
-			w.block(s.Name, cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), remedy.Start(s.Name)})
+			w.block(s.Name, cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), remedy.Start(s.Name).Text("")})
 			return
 		}
 	}

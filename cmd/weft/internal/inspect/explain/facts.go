@@ -85,6 +85,7 @@ type Side struct {
 	Addr  netip.Addr
 	// detachedService is set for a container of a Compose service that has lost all its networks.
 	detachedService bool
+	autoRemove      bool // whether the running container has --rm
 	// Endpoints connect the container to its networks. There are none if it uses the host's network.
 	Endpoints []engine.Endpoint
 	View      nettrace.View // the side's namespace, with its route to the other side; empty if the side is only an address

@@ -50,7 +50,7 @@ func (l *lookup) containerCause(receiver *engine.Container, at netip.Addr) cause
 		c.do = fmt.Sprintf("write %s.NETWORK, or rename one of the two", l.name)
 	default:
 		c.why += fmt.Sprintf("%s from Docker's DNS server", l.Status)
-		c.do = fmt.Sprintf("%s; a firewall in it must keep Docker's NAT rules for %s", remedy.Restart(sender), embeddedDNS)
+		c.do = fmt.Sprintf("%s; a firewall in it must keep Docker's NAT rules for %s", l.restartAdvice().Text(""), embeddedDNS)
 	}
 	return c
 }
@@ -96,7 +96,7 @@ func (l *lookup) settingsCause() cause {
 	switch {
 	case l.noResolver:
 		c.why += ", which started while the host had no DNS server"
-		c.do = "once the host's /etc/resolv.conf has a nameserver: " + remedy.Restart(sender)
+		c.do = l.restartAdvice().Text("once the host's /etc/resolv.conf has a nameserver: ")
 	case l.queriesWeft():
 		c.do = "check the name, and the servers in the host's /etc/resolv.conf, which weft asks for other names; weft logs"
 	case len(l.weftServers()) > 0 && l.Status == stubresolver.NotFound:
@@ -124,4 +124,8 @@ func (l *lookup) withDNSHint(err error) error {
 		return err
 	}
 	return fmt.Errorf("%w; for the names that weft serves, run %s with --dns %s", err, l.sender.Name, servers[0])
+}
+
+func (l *lookup) restartAdvice() remedy.Advice {
+	return remedy.RestartAll(remedy.Container{Name: l.sender.Name, AutoRemove: l.autoRemove})
 }

@@ -29,6 +29,7 @@ type lookup struct {
 	embedded   bool             // whether the sender queries Docker's DNS server
 	servers    []netip.Addr     // the servers for names that Docker does not have; empty if they are the host's
 	noResolver bool             // whether the sender has started without any such server
+	autoRemove bool             // whether the sender has --rm
 }
 
 // lookUp resolves the receiver's name as a program in the sender does. It returns nil if there is nothing to look up:
@@ -53,6 +54,7 @@ func lookUp(ctx context.Context, src Sources, q Question) (*lookup, error) {
 	defer ns.Close()
 	l := &lookup{name: q.To, sender: sender, networks: src.networksOf(sender.Endpoints), servers: config.Servers}
 	l.noResolver = src.lacksResolver(config, sender.Endpoints)
+	l.autoRemove = details.HostConfig.AutoRemove
 	l.embedded = slices.Contains(config.Servers, embeddedDNS)
 	if l.embedded {
 		l.servers = config.Upstreams

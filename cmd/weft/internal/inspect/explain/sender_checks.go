@@ -52,12 +52,17 @@ func (w *pathCheck) checkInterface(s Side) {
 	switch {
 	case !ok:
 		w.block(s.Name, cause{AddressMissing, s.Name, fmt.Sprintf("no interface in %s has its address %s on network %s", s.Name, s.Addr, e.NetworkName),
-			remedy.Restart(s.Name)})
+			s.restartAdvice()})
 	case !l.Up:
-		w.block(s.Name, cause{LinkDown, s.Name, fmt.Sprintf("interface %s in %s is down", l.Name, s.Name), remedy.Restart(s.Name)})
+		w.block(s.Name, cause{LinkDown, s.Name, fmt.Sprintf("interface %s in %s is down", l.Name, s.Name), s.restartAdvice()})
 	default:
 		w.pass(s.Name, "has %s on interface %s, which is up", s.Addr, l.Name)
 	}
+}
+
+// restartAdvice says how to recreate a container's interfaces and routes.
+func (s Side) restartAdvice() string {
+	return remedy.RestartAll(remedy.Container{Name: s.Name, AutoRemove: s.autoRemove}).Text("")
 }
 
 // routeRemedy returns the remedy for a container or this host that lacks a route.
@@ -65,7 +70,7 @@ func routeRemedy(s Side) string {
 	if s.Kind == ThisHost {
 		return "check the host's routes and its default gateway: ip route, or ip -6 route"
 	}
-	return remedy.Restart(s.Name)
+	return s.restartAdvice()
 }
 
 // checkNextHop checks that the next hop answers ARP or neighbor discovery.

@@ -50,6 +50,8 @@ type Finding struct {
 	VNI uint32 `json:"-"`
 	// Container names the container with whose restart the remedy ends, if any.
 	Container string `json:"-"`
+	// Caution is the part of Follows that warns about that restart.
+	Caution string `json:"-"`
 }
 
 // Of returns a finding of this kind.
@@ -79,12 +81,24 @@ func (f Finding) ForContainer(name string) Finding {
 
 const restart = "docker restart "
 
-// RestartingBy replaces the restart at the end of the remedy.
-func (f Finding) RestartingBy(advice string) Finding {
-	if before, _, ok := strings.Cut(f.Do, restart); ok {
-		f.Do = before + advice
+// RestartingBy replaces the restart at the end of the remedy. The caution goes to Follows, so that a command stays one.
+func (f Finding) RestartingBy(advice remedy.Advice) Finding {
+	before, _, ok := strings.Cut(f.Do, restart)
+	if !ok {
+		return f
+	}
+	f.Do = remedy.Advice{First: advice.First, Command: before + advice.Command}.Text("")
+	f.Follows = strings.TrimSuffix(f.Follows, "; "+f.Caution)
+	f.Caution = advice.Caution
+	if f.Caution != "" {
+		f.Follows += "; " + f.Caution
 	}
 	return f
+}
+
+// Remedy returns Do after its caution, for output that omits Follows.
+func (f Finding) Remedy() string {
+	return remedy.Advice{Caution: f.Caution, Command: f.Do}.Text("")
 }
 
 // String returns the finding in one line.
@@ -97,7 +111,7 @@ func (f Finding) String() string {
 		s += ": " + f.Detail
 	}
 	if f.Do != "" {
-		s += "; " + f.Do
+		s += "; " + f.Remedy()
 	}
 	return s
 }

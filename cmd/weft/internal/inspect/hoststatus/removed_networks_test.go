@@ -34,8 +34,7 @@ func TestStatusShowsNamesAndPortsOfRemovedNetworks(t *testing.T) {
 			t.Errorf("the status lacks %q:\n%s", want, text)
 		}
 	}
-	const do = `printf '%s\n' 'policy=closed' 'allow lan -> * tcp 80' | weft policy set shop - && docker restart web` +
-		" (if it was started with --rm, save its data first)"
+	const do = `printf '%s\n' 'policy=closed' 'allow lan -> * tcp 80' | weft policy set shop - && docker restart web`
 	list := h.Findings()
 	if len(list) != 1 || list[0].Code != health.PolicyLost || list[0].Do != do || !strings.Contains(list[0].Compose, "policy: closed") {
 		t.Errorf("findings: %+v", list)

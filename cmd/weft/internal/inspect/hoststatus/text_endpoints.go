@@ -39,11 +39,11 @@ func (d Host) endpoints(wide bool) [][]string {
 		}
 		if len(e.Refused) > 0 {
 			f := d.forgedSource("endpoint "+terminal.Short(e.ID), e, names)
-			table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Do)})
+			table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Remedy())})
 		}
 	}
 	for _, f := range slices.Concat(d.waitingPorts(), d.closedPorts(), d.blockedPorts(), d.missingGroups()) {
-		table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Do)})
+		table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Remedy())})
 	}
 	return table
 }

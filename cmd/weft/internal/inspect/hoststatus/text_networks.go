@@ -52,7 +52,7 @@ func (d Host) networks(wide bool) [][]string {
 		}
 		if n.WayOutMissing {
 			f := egressGatewayMissing(n)
-			table = append(table, []string{warning(f.Subject, f.Detail, f.Do)})
+			table = append(table, []string{warning(f.Subject, f.Detail, f.Remedy())})
 		}
 		if f, ok := d.networkPolicyLost(n); ok {
 			const remedy = "`weft doctor` prints the command that sets it again; any `weft policy set` ends this warning"
@@ -67,7 +67,7 @@ func (d Host) networks(wide bool) [][]string {
 		}
 		if n.Unchecked {
 			f := antispoofUndecided(n)
-			table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Do)})
+			table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Remedy())})
 		}
 	}
 	return append(table, d.savedPortsLines()...)

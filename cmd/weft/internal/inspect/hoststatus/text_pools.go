@@ -27,7 +27,7 @@ func (d Host) pools() [][]string {
 	})
 	var lines [][]string
 	for _, f := range d.unreleased() {
-		lines = append(lines, []string{warning(f.Subject, f.Detail, f.Do)})
+		lines = append(lines, []string{warning(f.Subject, f.Detail, f.Remedy())})
 	}
 	for _, p := range d.Pools {
 		if p.Server != nil {
@@ -37,7 +37,7 @@ func (d Host) pools() [][]string {
 			}
 		}
 		for _, f := range serverFindings(p) {
-			lines = append(lines, []string{warning(f.Subject, f.Detail, f.Do)})
+			lines = append(lines, []string{warning(f.Subject, f.Detail, f.Remedy())})
 		}
 		if n := len(p.MoreSubPools); n > 0 {
 			lines = append(lines, []string{fmt.Sprintf("%d networks share pool %s, each with a range of its own: %s, %s",

@@ -121,7 +121,7 @@ func (p *Plan) addressesToUnpin(c engine.Container, networks []status.Network) (
 func (p *Plan) planPins(ctx context.Context, c engine.Container, networks []status.Network) error {
 	present := addressesOf(c, networks, pinnableAddresses)
 	if len(present) == 0 && len(p.options.Containers) > 0 {
-		return fmt.Errorf("container %s: has no address while it is stopped; first type: %s", c.Name, remedy.Start(c.Name))
+		return fmt.Errorf("container %s: has no address while it is stopped; %s", c.Name, remedy.Start(c.Name).Text("first type: "))
 	}
 	if len(present) == 0 {
 		p.notef("The container %s is left out: it has no address while it is stopped.", c.Name)

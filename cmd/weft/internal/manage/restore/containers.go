@@ -59,9 +59,13 @@ func (c Container) failed(err error) string {
 		return c.Clash
 	}
 	if errors.Is(err, plugin.ErrInterfaceGone) {
-		return fmt.Sprintf("container %s: %v; if it still runs, type %s", c.Name, err, remedy.Restart(c.Name))
+		return fmt.Sprintf("container %s: %v; %s", c.Name, err, c.restartAdvice("if it still runs, type "))
 	}
-	return fmt.Sprintf("container %s: %v; it runs on; repeat this command, or type %s", c.Name, err, remedy.Restart(c.Name))
+	return fmt.Sprintf("container %s: %v; it runs on; %s", c.Name, err, c.restartAdvice("repeat this command, or type "))
+}
+
+func (c Container) restartAdvice(lead string) string {
+	return remedy.RestartAll(remedy.Container{Name: c.Name, AutoRemove: c.AutoRemove}).Text(lead)
 }
 
 // adopt requests a running container's addresses, and has the driver recreate its endpoint record.

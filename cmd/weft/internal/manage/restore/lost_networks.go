@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -14,7 +15,6 @@ import (
 // plugin's name in the engine. The Restorer skips what the plugin still knows.
 func Lost(ctx context.Context, e *engine.Engine, plugin string) (list []Network, err error) {
 	known := map[string]engine.Container{}
-	autoRemove := map[string]bool{}
 	for _, n := range e.Networks {
 		if n.ConfigOnly || n.Driver != plugin && n.IPAM.Driver != plugin {
 			continue
@@ -34,18 +34,17 @@ func Lost(ctx context.Context, e *engine.Engine, plugin string) (list []Network,
 					}
 				}
 				r := known[c.ID]
-				autoRemove[c.Name] = r.HostConfig.AutoRemove
 				if i := slices.IndexFunc(r.Endpoints, func(o engine.Endpoint) bool { return o.ID == ep.ID }); i >= 0 {
 					ep = r.Endpoints[i]
 				}
 				x.Containers = append(x.Containers, Container{Name: c.Name, Sandbox: r.SandboxKey, Named: e.MajorVersion() >= 29,
-					Exit: slices.Contains(e.GatewayEndpoints(r), ep.ID), Ports: r.PortsToPublish(), Endpoint: ep})
+					Exit: slices.Contains(e.GatewayEndpoints(r), ep.ID), Ports: r.PortsToPublish(), AutoRemove: r.HostConfig.AutoRemove, Endpoint: ep})
 			}
 		}
 		if n.Scope == "swarm" && len(x.Containers) == 0 {
 			continue // the engine itself creates a swarm network when its first container starts on this node
 		}
-		x.findClashes(autoRemove)
+		x.findClashes()
 		list = append(list, x)
 	}
 	slices.SortStableFunc(list, func(a, b Network) int { return a.Created.Compare(b.Created) })
@@ -53,8 +52,8 @@ func Lost(ctx context.Context, e *engine.Engine, plugin string) (list []Network,
 }
 
 // findClashes sets Container.Clash for containers with the same address. Only one of two such containers can be
-// restored, and restarting the other would release the restored container's address. autoRemove says which names have --rm.
-func (n Network) findClashes(autoRemove map[string]bool) {
+// restored, and restarting the other would release the restored container's address.
+func (n Network) findClashes() {
 	at := map[netip.Addr]int{}
 	for i, c := range n.Containers {
 		for _, a := range c.addrs() {
@@ -70,10 +69,11 @@ func (n Network) findClashes(autoRemove map[string]bool) {
 			say := fmt.Sprintf("containers %s and %s have the same address, %s; type docker stop %[1]s %[2]s, then docker start %[1]s %[2]s",
 				first.Name, second.Name, a.Addr())
 			if remedy.IsTask(first.Name) || remedy.IsTask(second.Name) {
-				say = fmt.Sprintf("containers %s and %s have the same address, %s; type docker stop %[1]s %[2]s, then %[4]s; %[5]s",
-					first.Name, second.Name, a.Addr(), remedy.Start(first.Name), remedy.Start(second.Name))
+				one, other := remedy.Start(first.Name), remedy.Start(second.Name)
+				say = fmt.Sprintf("containers %s and %s have the same address, %s; %s; type docker stop %[1]s %[2]s, then %[5]s; %[6]s",
+					first.Name, second.Name, a.Addr(), cmp.Or(one.Caution, other.Caution), one.Command, other.Command)
 			}
-			if autoRemove[first.Name] || autoRemove[second.Name] {
+			if first.AutoRemove || second.AutoRemove {
 				say = fmt.Sprintf("containers %s and %s have the same address, %s; save their data, because a stop deletes a container with --rm; "+
 					"then stop both, and run them again in this order", first.Name, second.Name, a.Addr())
 			}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/plugin"
-	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/tenant"
 )
 
@@ -41,6 +40,8 @@ type Container struct {
 	Ports []engine.Port
 	// Clash says what to do about another running container with the same address, "" if there is none.
 	Clash string
+	// AutoRemove is set if the container has --rm.
+	AutoRemove bool
 	engine.Endpoint
 }
 
@@ -189,12 +190,12 @@ func (r *Restorer) restoreRecords(ctx context.Context, d Driver, n Network) (res
 		res.Running++
 		gateway, _ := netip.ParseAddr(c.Gateway4) // A container may have none.
 		if err := d.AdoptGateway(ctx, n.ID, c.ID, gateway); err != nil {
-			res.Failed = append(res.Failed, fmt.Sprintf("container %s: %v; then type %s", c.Name, err, remedy.Restart(c.Name)))
+			res.Failed = append(res.Failed, fmt.Sprintf("container %s: %v; %s", c.Name, err, c.restartAdvice("then type ")))
 		}
 		changed, err := d.Publish(ctx, plugin.ProgramExternalRequest{NetworkID: n.ID, EndpointID: c.ID, Options: options}, c.Exit)
 		if err != nil {
-			res.Failed = append(res.Failed, fmt.Sprintf("container %s: %v; the container runs on without its ports that were closed; "+
-				"then type %s", c.Name, err, remedy.Restart(c.Name)))
+			res.Failed = append(res.Failed, fmt.Sprintf("container %s: %v; the container runs on without its ports that were closed; %s",
+				c.Name, err, c.restartAdvice("then type ")))
 		}
 		for _, line := range changed {
 			res.Changed = append(res.Changed, fmt.Sprintf("container %s: %s", c.Name, line))

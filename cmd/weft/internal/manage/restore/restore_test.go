@@ -15,7 +15,6 @@ import (
 
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/plugin"
-	"github.com/weftnet/weft/internal/remedy"
 )
 
 // fake is a plugin that records the calls that it receives.
@@ -359,9 +358,9 @@ func TestDuplicateAddressesGetARemedy(t *testing.T) {
 		on("old", "10.0.0.9", ""), on("alone", "10.0.0.8", ""), on("new", "10.0.0.9", "10.0.0.9"),
 		on("a", "10.0.0.7", "10.0.0.7"), on("b", "10.0.0.7", "10.0.0.7"),
 	}}
-	n.findClashes(nil)
+	n.findClashes()
 	both, one := "docker stop new old, then docker start new old", "create one of them again with another one"
-	for i, want := range []string{both, "type docker restart alone" + remedy.Caution, both, one, one} {
+	for i, want := range []string{both, "type docker restart alone", both, one, one} {
 		if got := n.Containers[i].failed(errors.New("no")); !strings.HasSuffix(got, want) {
 			t.Errorf("%s, want %s", got, want)
 		}
@@ -371,7 +370,8 @@ func TestDuplicateAddressesGetARemedy(t *testing.T) {
 		"web.1.x0f4k2m9q7w1e5r8t3y6u0i2o": "then docker start old; docker service update --force web",
 	} {
 		n.Containers = []Container{on("old", "10.0.0.9", ""), on(name, "10.0.0.9", "")}
-		n.findClashes(map[string]bool{"job": true})
+		n.Containers[1].AutoRemove = name == "job"
+		n.findClashes()
 		if got := n.Containers[0].Clash; !strings.Contains(got, want) {
 			t.Errorf("%s, want %s", got, want)
 		}
