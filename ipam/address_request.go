@@ -132,6 +132,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 		}
 		if err = i.checkConflict(ctx, p, r, a.Addr()); err == nil {
 			i.rebind(ctx, p, moving, a.Addr())
+			i.unbindStaticElsewhere(ctx, p, r, a.Addr())
 			i.reportChange(p, change, a.Addr())
 			return a, p, i.holdStatic(ctx, p, r)
 		}

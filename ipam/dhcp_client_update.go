@@ -39,8 +39,13 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 		if len(dhcpOptions) == 0 {
 			return nil
 		}
+		given := strings.Join(slices.Sorted(maps.Keys(dhcpOptions)), ", ")
+		if name, ok := i.staticHolder(ctx, lan, prefix, a); ok {
+			return fmt.Errorf("endpoint option %s: no DHCP server has leased %s, which is static; "+
+				"run `weft address forget %s` and start without --ip, or leave the option out", given, a, name)
+		}
 		return fmt.Errorf("endpoint option %s: no DHCP server has leased %s; create the network with --ipam-opt dhcp=INTERFACE, or leave the option out",
-			strings.Join(slices.Sorted(maps.Keys(dhcpOptions)), ", "), a)
+			given, a)
 	}
 	// While the address is locked, its lease is neither released nor renewed.
 	var l *leases.Lease

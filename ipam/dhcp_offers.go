@@ -26,6 +26,7 @@ func (i *IPAM) ask(ctx context.Context, q *leaseRequest, want netip.Addr) (netip
 	client := q.record.Station
 	if q.rules.Fixed().IsValid() {
 		// The server may offer another address because a device has answered its ping, and yet grant this one.
+		// If the probe finds the device, the refusal stands, and a later probe names it.
 		client.Insist = func() bool { return i.checkConflict(exchange, p, q.addressRequest, want) == nil }
 	}
 	got, err := p.leases.Acquire(exchange, client, want, func(offer dhcp.Lease) error {

@@ -51,6 +51,9 @@ func (i *IPAM) useStatic(ctx context.Context, q *leaseRequest, obsolete []idleLe
 	formerNames := i.namesWith(p, q.rules.Fixed())
 	r := q.addressRequest
 	r.want = q.rules.Fixed()
+	if err := i.probeBeforeDisplacing(ctx, p, r); err != nil {
+		return netip.Addr{}, err
+	}
 	a, _, err := i.pick(ctx, p, r)
 	if err != nil {
 		return netip.Addr{}, err
@@ -59,7 +62,6 @@ func (i *IPAM) useStatic(ctx context.Context, q *leaseRequest, obsolete []idleLe
 		i.log.WithError(err).Debug("recording a static address failed")
 	}
 	i.releaseIdle(ctx, obsolete)
-	i.unbindStaticElsewhere(ctx, q, a)
 	i.recordDisplaced(ctx, formerNames, displacement{Address: a, By: q.name})
 	i.forgetDisplaced(ctx, q.name, p.Prefix)
 	p.leases.ForgetAddress(ctx, a)

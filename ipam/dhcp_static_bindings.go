@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -24,7 +25,7 @@ func (i *IPAM) preferBoundStatic(ctx context.Context, q *leaseRequest, bound net
 	q.pool.mu.Unlock()
 	fixed := *q
 	fixed.rules.IP = bound
-	if !second && dhcprules.KeepsStatic(i.readLAN(ctx, &fixed).Records, bound) {
+	if !second && dhcprules.KeepsStatic(q.rules, i.readLAN(ctx, &fixed).Records, bound) {
 		q.rules.IP = bound
 		q.kind = book.Named
 	}
@@ -48,17 +49,46 @@ func (i *IPAM) savedStaticOfFormerLinks(ctx context.Context, p *pool) (list []sa
 	return list
 }
 
+// probeBeforeDisplacing probes a requested static address that the pool keeps for another name. Assigning it ends that
+// binding, which a refused start must not do.
+func (i *IPAM) probeBeforeDisplacing(ctx context.Context, p *pool, r addressRequest) error {
+	p.mu.Lock()
+	owner := book.Unqualified(p.At(r.want).Name)
+	taken := p.Taken(r.want)
+	p.mu.Unlock()
+	if taken || owner == "" || owner == r.name || r.kind != book.Explicit {
+		return nil
+	}
+	return i.checkConflict(ctx, p, r, r.want)
+}
+
+// staticHolder reports whether an address on a LAN is static, and returns the name that has it, or else the address.
+func (i *IPAM) staticHolder(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr) (string, bool) {
+	for _, p := range i.poolsOnLAN(lan, subnet) {
+		p.mu.Lock()
+		name := cmp.Or(book.Unqualified(p.At(a).Name), p.ReservedFor(a), a.String())
+		taken := p.Taken(a)
+		p.mu.Unlock()
+		if taken && p.DHCP() != "" && i.declaredStatic(ctx, p, a) {
+			return name, true
+		}
+	}
+	return "", false
+}
+
 // unbindStaticElsewhere ends the bindings of other names to a static address in the LAN's other and removed networks.
-// They would take it while its new container is stopped.
-func (i *IPAM) unbindStaticElsewhere(ctx context.Context, q *leaseRequest, a netip.Addr) {
-	p := q.pool
+// They would take it while its new container is stopped. The address has passed the probe.
+func (i *IPAM) unbindStaticElsewhere(ctx context.Context, p *pool, r addressRequest, a netip.Addr) {
+	if p.DHCP() == "" || !i.declaredStatic(ctx, p, a) {
+		return
+	}
 	for _, other := range i.poolsBeside(p) {
-		if other.isBound(a) && other.nameAt(q.addressRequest, a) == "" {
+		if other.isBound(a) && other.nameAt(r, a) == "" {
 			i.unbind(ctx, space.ID{Pool: other.Pool}, a)
 		}
 	}
 	saved := slices.Concat(i.savedBindings.In(p.Pool, nil, i.now()), i.savedStaticOfFormerLinks(ctx, p))
-	saved = slices.DeleteFunc(saved, func(e savedbindings.Entry) bool { return e.Address != a || e.Name == q.name })
+	saved = slices.DeleteFunc(saved, func(e savedbindings.Entry) bool { return e.Address != a || e.Name == r.name })
 	if len(saved) == 0 {
 		return
 	}

@@ -2,10 +2,12 @@ package ipam
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/ipam/options"
 )
 
 const piholeAddress = "10.77.0.20"
@@ -63,4 +65,69 @@ func TestFallbackAddressInStaticRangeEndsWithOutage(t *testing.T) {
 	l.runService("web", "", "10.77.0.41")
 	l.reboot(time.Minute, nil)
 	l.startContainer("web", "", firstLeased)
+}
+
+func TestDHCPOptionForKeptStaticAddressNamesRemedy(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.orderSays(staticOrder("10.77.0.2", "10.77.0.49"), "is static")
+	l.runService("pihole", piholeAddress, piholeAddress)
+	l.startContainer("pihole", "", piholeAddress)
+	subnet, a := netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(piholeAddress)
+	err := l.SetDHCPClient(t.Context(), "lan0", subnet, a, options.MAC{}, map[string]string{"hostname": "dns"})
+	if err == nil || !strings.Contains(err.Error(), "`weft address forget pihole`") {
+		t.Fatal(err)
+	}
+	l.stopContainers(piholeAddress)
+	l.orderSays(Order{Do: "forget", Name: "pihole"}, "nothing is kept")
+	l.startContainer("pihole", "", firstLeased)
+}
+
+func TestLeasedContainerDoesNotReturnToStaticAddress(t *testing.T) {
+	for _, staleBinding := range []bool{false, true} {
+		l := newHostAfterStaticReservation(t)
+		l.runService("pihole", "", piholeAddress)
+		l.startContainer("pihole", firstLeased, firstLeased)
+		l.restart()
+		l.after(time.Minute)
+		l.stopContainers(firstLeased)
+		if staleBinding {
+			l.bind(t.Context(), l.only(), netip.MustParseAddr(piholeAddress), addressRequest{name: "pihole"})
+		}
+		l.runService("pihole", "", firstLeased)
+		l.down(leasedPool, firstLeased)
+		l.up("lan0")
+		l.startContainer("pihole", "", firstLeased)
+	}
+}
+
+func TestStaticReservationReplacesLeaseInNextNetwork(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.runService("pihole", "", firstLeased)
+	l.startContainer("pihole", "", firstLeased)
+	l.orderSays(staticOrder("10.77.0.2", "10.77.0.49"), "is static")
+	l.orderSays(Order{Do: "reserve", Name: "pihole", Address: netip.MustParseAddr(piholeAddress)}, "is reserved")
+	l.down(leasedPool, firstLeased)
+	l.up("lan0")
+	l.startContainer("pihole", "", piholeAddress)
+}
+
+func TestRefusedStaticAddressStaysWithItsName(t *testing.T) {
+	for _, network := range []string{"removed", "same", "other"} {
+		t.Run(network, func(t *testing.T) {
+			l := newHostAfterStaticReservation(t)
+			id := leasedPool
+			if network != "removed" {
+				l.runService("pihole", "", piholeAddress)
+			}
+			if network == "other" {
+				id = l.up("lan0")
+			}
+			l.devicesAt(piholeAddress)
+			if got := l.addressFor(id, "db", piholeAddress); !strings.Contains(got, "a printer has it") {
+				t.Fatal(got)
+			}
+			l.devicesAt()
+			l.startContainer("pihole", "", piholeAddress)
+		})
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/space"
@@ -143,4 +144,15 @@ func TestLoadLeavesForgottenNameUnbound(t *testing.T) {
 	}
 	h.restart()
 	h.knowsNames("")
+}
+
+func TestNamingAnAddressDeletesNoRecord(t *testing.T) {
+	h := newDHCPHost(t, nil)
+	h.startContainer("", "", firstLeased)
+	var batch store.Batch
+	nameless := book.Binding{Address: netip.MustParseAddr(firstLeased)}
+	err := h.store.RenameBinding(t.Context(), &batch, h.only().Pool, nameless, "wiki")
+	if err != nil || len(batch.Delete) > 0 {
+		t.Errorf("error %v, deletes %q", err, batch.Delete)
+	}
 }

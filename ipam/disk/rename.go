@@ -16,7 +16,9 @@ func (d Disk) RenameBinding(ctx context.Context, batch *store.Batch, k space.Poo
 	if err != nil {
 		return err
 	}
-	batch.Delete = append(batch.Delete, under(nameKeys, k)+b.Name)
+	if b.Name != "" {
+		batch.Delete = append(batch.Delete, under(nameKeys, k)+b.Name)
+	}
 	batch.Set = append(batch.Set, store.Record{Key: under(nameKeys, k) + to, Value: value})
 	key := AddressKey(k, b.Address)
 	return d.Each(ctx, key, func(r store.Record) error {

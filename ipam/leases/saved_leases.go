@@ -196,6 +196,7 @@ func (b *Book) sendDueReleases(ctx context.Context, s dhcp.Identity, want netip.
 	if !b.hasSaved(isReleaseDue) {
 		return nil
 	}
+	s.Insist = nil // any offer will do, and insisting would take a lease
 	_, err := b.host.AcquireAfter(ctx, b.link, s, want, b.subnet, func(dhcp.Lease) error { return errServerAnswers })
 	if !errors.Is(err, errServerAnswers) && !errors.Is(err, dhcp.ErrRefused) {
 		return err

@@ -101,7 +101,6 @@ func (r *runner) noteRefusal(at attachment) {
 	}
 	if fixed.IsValid() && r.site.deviceAt(fixed) != nil {
 		r.addresses.displace(at, fixed)
-		r.displaceStatic(fixed)
 	}
 	for name, c := range r.clients {
 		concerned := name == at.container || fixed.IsValid() && c.last == fixed && r.userOf(fixed) == ""

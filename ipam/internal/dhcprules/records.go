@@ -74,9 +74,10 @@ type IdleLease struct {
 func (l IdleLease) Held() bool { return l.Releasable && !l.Released && !l.Expired }
 
 // KeepsStatic reports whether a container without a fixed address gets the address of its name without DHCP. A static
-// range may also cover leases, and dhcp_fallback, whose addresses last only for an outage.
-func KeepsStatic(r Records, bound netip.Addr) bool {
-	leased := slices.ContainsFunc(r.Idle, func(l IdleLease) bool { return l.Address == bound })
+// range may also cover leases, and dhcp_fallback, whose addresses last only for an outage. A lease of the client is
+// newer than its binding, because a start with a static address ends the lease.
+func KeepsStatic(q Request, r Records, bound netip.Addr) bool {
+	leased := slices.ContainsFunc(r.Idle, func(l IdleLease) bool { return l.Address == bound || q.owns(l) })
 	return r.isStatic(bound) && !leased && !r.Fallback.Contains(bound) && !r.unavailable(bound)
 }
 
