@@ -677,10 +677,10 @@ func TestStatusListsPoolsInOrderAcrossRestart(t *testing.T) {
 			t.Fatal(got)
 		}
 	}
-	want := `{weft-local,10.0.0.0/24 weft-local 10.0.0.0/24  [] 254 0 0 []   [] 0 [] [] [] <nil> <nil> 0  }
-{weft-local,10.1.0.0/24,10.1.0.128/25 weft-local 10.1.0.0/24 10.1.0.128/25 [] 128 2 0 []  10.1.0.1 [] 0 [] [] [] <nil> <nil> 0  }
-{weft-local,fd05::/64 weft-local fd05::/64  [] 18446744073709551615 0 0 []   [] 0 [] [] [] <nil> <nil> 0  }
-{weft-global,10.9.0.0/24 weft-global 10.9.0.0/24  [] 254 0 0 []   [] 0 [] [] [] <nil> <nil> 0  }
+	want := `{weft-local,10.0.0.0/24 weft-local 10.0.0.0/24  [] 254 0 0 []   [] false 0 [] [] [] <nil> <nil> 0  }
+{weft-local,10.1.0.0/24,10.1.0.128/25 weft-local 10.1.0.0/24 10.1.0.128/25 [] 128 2 0 []  10.1.0.1 [] false 0 [] [] [] <nil> <nil> 0  }
+{weft-local,fd05::/64 weft-local fd05::/64  [] 18446744073709551615 0 0 []   [] false 0 [] [] [] <nil> <nil> 0  }
+{weft-global,10.9.0.0/24 weft-global 10.9.0.0/24  [] 254 0 0 []   [] false 0 [] [] [] <nil> <nil> 0  }
 `
 	for range 2 { // the status is the same after a restart
 		got := ""
