@@ -208,19 +208,30 @@ func (d *Driver) awaitLink(ctx context.Context, n *network) {
 	if !bounded || d.now().Sub(d.started) > bootTime {
 		return
 	}
-	if !d.linkIsLate(ctx, n) || !d.mayAwaitLink() {
+	if !d.linkIsLate(ctx, n) || !d.hasLinkWaitTime() {
 		return
 	}
 	d.log.WithField("network", n.id).Info("waiting for the network's parent or bridge")
-	for time.Until(deadline) > endpointTime && d.mayAwaitLink() && d.linkIsLate(ctx, n) {
+	for time.Until(deadline) > endpointTime && d.hasLinkWaitTime() && d.linkIsLate(ctx, n) {
 		if !supervise.Sleep(ctx, linkPoll) {
 			return
 		}
 	}
 }
 
-// mayAwaitLink reports whether some of linkWaitTime is left. The first call starts that time.
-func (d *Driver) mayAwaitLink() bool {
+// MayAwaitLink reports whether a DHCP request may wait for the missing link that the IPAM knows by the name lan. It
+// shares linkWaitTime during the boot, and for as long as a parent has been missing since then.
+func (d *Driver) MayAwaitLink(ctx context.Context, lan string) bool {
+	booting := d.now().Sub(d.started) <= bootTime
+	isLate := func(n *network) bool { return n.traits.LAN == lan && d.linkIsLate(ctx, n) }
+	if booting || slices.ContainsFunc(d.networksOnParents(), isLate) {
+		return d.hasLinkWaitTime()
+	}
+	return true
+}
+
+// hasLinkWaitTime reports whether some of linkWaitTime is left. The first call starts that time.
+func (d *Driver) hasLinkWaitTime() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.linkDeadline.IsZero() {

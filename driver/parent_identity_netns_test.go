@@ -145,6 +145,12 @@ func TestWaitsForLateParentShareOneTimeLimit(t *testing.T) {
 			if waits != c.waits || started != c.started {
 				t.Errorf("%d calls waited and %d succeeded, want %d and %d", waits, started, c.waits, c.started)
 			}
+			for _, when := range []string{"during", "after"} {
+				if got := h.d.MayAwaitLink(t.Context(), "late0"); got != (c.started > 0) {
+					t.Errorf("%s the boot, a DHCP request may wait: %t", when, got)
+				}
+				clock.pass(bootTime)
+			}
 			if started == 0 {
 				h.sh(plugIn)
 			}

@@ -36,6 +36,8 @@ type Client struct {
 	// Locate, if set, returns the link that has replaced a link, or else the same name. in is an address of its LAN, if known.
 	// It returns "" if the link is missing, whichever link has its name.
 	Locate func(ctx context.Context, link string, in netip.Addr) string
+	// MayAwaitLink, if set, reports whether a request may go on waiting for a link that is missing.
+	MayAwaitLink func(ctx context.Context, link string) bool
 	// MayUseClientMAC, if set, reports whether frames may leave a link with a client's MAC address as their source,
 	// as DHCP snooping may require. in is as for Locate.
 	MayUseClientMAC func(link string, in netip.Addr) bool

@@ -267,3 +267,23 @@ func TestLeaseStaysWithFirstOfTwoServers(t *testing.T) {
 		})
 	}
 }
+
+func TestMayAwaitLinkEndsOnlyWaitForMissingLink(t *testing.T) {
+	t.Parallel()
+	_, router := newLAN(t)
+	router.Exec("ip", "link", "set", "eth0", "down")
+	awaitNoCarrier(t, "lan0")
+	calls := map[string]int{}
+	for link, c := range map[string]*Client{"none0": noRetryClient(), "lan0": shortTimeoutClient()} {
+		c.MayAwaitLink = func(_ context.Context, name string) bool {
+			calls[name]++
+			return calls[name] < 3
+		}
+		if _, err := c.Acquire(bounded(t), link, identity(1), netip.Addr{}, lan4); !errors.Is(err, ErrLinkNotReady) {
+			t.Errorf("%s: %v", link, err)
+		}
+	}
+	if want := map[string]int{"none0": 3}; !maps.Equal(calls, want) {
+		t.Errorf("calls of MayAwaitLink: %v, want %v", calls, want)
+	}
+}

@@ -15,6 +15,8 @@ import (
 // weft starts.
 var ErrLinkNotReady = errors.New("the link is not usable yet")
 
+var errNoLink = notYet("there is no such link; check the name, or set --subnet if the network is to create the link (a VLAN)")
+
 // linkPoll is the interval between checks of a link that is not ready.
 const linkPoll = 50 * time.Millisecond
 
@@ -24,6 +26,9 @@ func (x *exchange) dial(ctx context.Context, s Identity, within time.Duration, p
 		link := x.client.locate(ctx, x.link, x.within.Addr())
 		x.conn, err = dial(link, s, x.within.Addr().Is6())
 		if !patient || !errors.Is(err, ErrLinkNotReady) || time.Now().After(end) {
+			return err
+		}
+		if errors.Is(err, errNoLink) && x.client.MayAwaitLink != nil && !x.client.MayAwaitLink(ctx, x.link) {
 			return err
 		}
 		if !supervise.Sleep(ctx, linkPoll) {
@@ -49,7 +54,7 @@ func usable(fd int, link string) (int, error) {
 	}
 	switch {
 	case errors.Is(err, unix.ENODEV):
-		return 0, notYet("there is no such link; check the name, or set --subnet if the network is to create the link (a VLAN)")
+		return 0, errNoLink
 	case err != nil:
 		return 0, fmt.Errorf("look up link: %w", err)
 	case flags&unix.IFF_LOOPBACK != 0 || hardware != unix.ARPHRD_ETHER:

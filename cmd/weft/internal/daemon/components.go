@@ -239,7 +239,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 		Store: p.weft, HostID: id, HostName: name, Host: p.kernel.InUse,
 		Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree,
 		Used: p.driver.Used, Holds: p.driver.Holds, Lost: p.driver.Lost, Elsewhere: p.driver.Elsewhere,
-		DHCP:      &dhcp.Client{Locate: p.driver.LinkToLAN, MayUseClientMAC: p.driver.MaySendAsContainer},
+		DHCP:      &dhcp.Client{Locate: p.driver.LinkToLAN, MayAwaitLink: p.driver.MayAwaitLink, MayUseClientMAC: p.driver.MaySendAsContainer},
 		LinkToLAN: p.driver.LinkToLAN, Pools: pools, PreferRareSubnets: p.rareSubnets.Load, Log: log, History: history,
 		Auxiliary: p.driver.Auxiliary, Gateways: p.driver.Gateways, Rebooted: rebooted, Tenants: p.networksOf, PoolUsers: p.driver.PoolUsers,
 		AcceptsPlaceholder: p.driver.AcceptsPlaceholder,
