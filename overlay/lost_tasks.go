@@ -1,6 +1,7 @@
 package overlay
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/netip"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -18,9 +20,23 @@ const (
 	// minOutage is how long a host must be unreachable before its tasks can be lost. By default, the managers wait that
 	// long for a node's heartbeat.
 	minOutage = 15 * time.Second
-	// keepaliveTime limits how long the clients of a lost task get keepalives.
-	keepaliveTime = 10 * time.Minute
+	// suspectTime is how long each check searches for a suspect's connections. After that, slowSearchInterval applies.
+	suspectTime        = 10 * time.Minute
+	slowSearchInterval = time.Minute
+	// keepaliveCount is the number of checks that send a keepalive on a connection that was found. The client's first ACK
+	// moves the flow to another task, so no search finds it again, even if that ACK or the reset is lost.
+	keepaliveCount = 4
 )
+
+// Connection is a container's connection to a service address.
+type Connection = struct{ Client, Service netip.AddrPort }
+
+// lostTasks is what one check of a network leaves for the next.
+type lostTasks struct {
+	suspects   map[netip.Addr]time.Time // when each task was last served on an unreachable host
+	searched   time.Time                // when connections were last searched for
+	keepalives map[Connection]int       // how many each connection has yet to get
+}
 
 // watchLostTasks ends the connections to the tasks of dead nodes, until ctx ends. A lost task has no service entry, so
 // a client's next segment goes to another task, which replies with a reset.
@@ -44,17 +60,15 @@ func (c *Cluster) checkLostTasks(ctx context.Context, n *network) error {
 	rec := n.rec
 	c.mu.Unlock()
 	backends := c.table.UnreachableBackends(rec.VNI)
-	if n.suspects == nil {
-		n.suspects = map[netip.Addr]time.Time{}
+	if n.lost.suspects == nil {
+		n.lost = lostTasks{suspects: map[netip.Addr]time.Time{}, keepalives: map[Connection]int{}}
 	}
 	for _, b := range backends {
-		n.suspects[b.Addr] = time.Now()
+		n.lost.suspects[b.Addr] = time.Now()
 	}
-	maps.DeleteFunc(n.suspects, func(_ netip.Addr, seen time.Time) bool { return time.Since(seen) > keepaliveTime })
-	if err := c.markLostTasks(ctx, rec, backends); err != nil {
-		return err
-	}
-	return c.wakeClients(ctx, n, rec)
+	engineErr := c.markLostTasks(ctx, rec, backends)
+	wakeErr := c.wakeClients(ctx, n, rec)
+	return cmp.Or(engineErr, wakeErr)
 }
 
 // markLostTasks marks the backends that the engine no longer lists. It drops those of a node that has failed, but not
@@ -83,31 +97,80 @@ func (c *Cluster) markLostTasks(ctx context.Context, n record.Network, backends 
 
 // wakeClients sends keepalives on the connections to the suspects that are gone: lost, forgotten with their node, or
 // missing after its reboot. A client that waits for a reply would otherwise send nothing, and so get no reset.
-func (c *Cluster) wakeClients(ctx context.Context, n *network, rec record.Network) error {
-	gone := map[netip.Addr]bool{}
-	for a := range n.suspects {
-		if _, served := c.table.View(rec.VNI).Served[a]; !served {
-			gone[a] = true
-		}
-	}
-	if len(gone) == 0 {
+func (c *Cluster) wakeClients(ctx context.Context, n *network, rec record.Network) (err error) {
+	lost := &n.lost
+	gone := c.dueSuspects(lost, rec.VNI)
+	if len(gone) == 0 && len(lost.keepalives) == 0 {
 		return nil
 	}
 	c.mu.Lock()
 	endpoints := maps.Clone(n.endpoints)
 	c.mu.Unlock()
-	open := 0
+	clients := map[datapath.ServicePort]datapath.MAC{}
 	for _, e := range endpoints {
 		for _, port := range c.backend.Endpoint(rec, e).ServicePorts {
-			sent, err := c.c.SendTCPKeepalives(ctx, port, e.MAC, gone)
-			if err != nil {
-				return err
-			}
-			open += sent
+			clients[port] = e.MAC
 		}
 	}
-	if open == 0 {
-		maps.DeleteFunc(n.suspects, func(a netip.Addr, _ time.Time) bool { return gone[a] })
+	if len(gone) > 0 {
+		err = c.findConnections(ctx, lost, clients, gone)
 	}
-	return nil
+	due := lost.takeKeepalives()
+	for port, mac := range clients {
+		if connections := due[port.Addr]; len(connections) > 0 {
+			failure := c.c.SendTCPKeepalives(port, mac, connections)
+			err = cmp.Or(err, failure)
+		}
+	}
+	return err
+}
+
+// dueSuspects returns the suspects that are gone and due for a search. It drops old ones that are still served.
+func (c *Cluster) dueSuspects(lost *lostTasks, vni uint32) map[netip.Addr]bool {
+	gone := map[netip.Addr]bool{}
+	due := time.Since(lost.searched) >= slowSearchInterval
+	for a, seen := range lost.suspects {
+		recent := time.Since(seen) <= suspectTime
+		if _, served := c.table.View(vni).Served[a]; !served {
+			gone[a] = true
+			due = due || recent
+		} else if !recent {
+			delete(lost.suspects, a)
+		}
+	}
+	if !due {
+		return nil
+	}
+	return gone
+}
+
+// findConnections schedules keepalives for the connections to the suspects in gone, or drops these if they have none.
+func (c *Cluster) findConnections(ctx context.Context, lost *lostTasks, clients map[datapath.ServicePort]datapath.MAC, gone map[netip.Addr]bool) (err error) {
+	lost.searched = time.Now()
+	open := 0
+	for port := range clients {
+		found, failure := c.c.TCPConnections(ctx, port, gone)
+		err = cmp.Or(err, failure)
+		open += len(found)
+		for _, connection := range found {
+			lost.keepalives[connection] = keepaliveCount
+		}
+	}
+	if open == 0 && err == nil {
+		maps.DeleteFunc(lost.suspects, func(a netip.Addr, _ time.Time) bool { return gone[a] })
+	}
+	return err
+}
+
+// takeKeepalives returns the connections that get a keepalive in this check, by the client's address.
+func (l *lostTasks) takeKeepalives() map[netip.Addr][]Connection {
+	due := map[netip.Addr][]Connection{}
+	for c := range l.keepalives {
+		due[c.Client.Addr()] = append(due[c.Client.Addr()], c)
+		l.keepalives[c]--
+		if l.keepalives[c] == 0 {
+			delete(l.keepalives, c)
+		}
+	}
+	return due
 }

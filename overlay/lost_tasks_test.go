@@ -48,15 +48,23 @@ func TestConnectionsEndOnlyIfHostIsUnreachableAndTaskIsUnlisted(t *testing.T) {
 					return c.listed, c.err
 				}
 				b.start(JoinConfig{})
-				var rounds atomic.Int32
-				b.c.c.SendTCPKeepalives = func(_ context.Context, p datapath.ServicePort, to datapath.MAC, tasks map[netip.Addr]bool) (int, error) {
-					if !c.wantReset || p.Addr != local || to != mac(2) || len(tasks) != 1 || !tasks[remote] {
-						t.Errorf("keepalives to %s at %s for the tasks %v", p.Addr, to, tasks)
+				var rounds, keepalives atomic.Int32
+				open := []Connection{{Client: netip.AddrPortFrom(local, 40000), Service: netip.AddrPortFrom(service, 80)}}
+				b.c.c.SendTCPKeepalives = func(_ datapath.ServicePort, to datapath.MAC, connections []Connection) error {
+					if to != mac(2) || !slices.Equal(connections, open) {
+						t.Errorf("keepalives to %s on %v", to, connections)
+					}
+					keepalives.Add(1)
+					return nil
+				}
+				b.c.c.TCPConnections = func(_ context.Context, p datapath.ServicePort, tasks map[netip.Addr]bool) ([]Connection, error) {
+					if !c.wantReset || p.Addr != local || len(tasks) != 1 || !tasks[remote] {
+						t.Errorf("a search at %s for the tasks %v", p.Addr, tasks)
 					}
 					if rounds.Add(1) == 1 {
-						return 1, nil
+						return open, nil
 					}
-					return 0, nil
+					return nil, nil
 				}
 				n := testNetwork(4242)
 				if err := b.c.Admit(t.Context(), &n); err != nil {
@@ -91,10 +99,53 @@ func TestConnectionsEndOnlyIfHostIsUnreachableAndTaskIsUnlisted(t *testing.T) {
 				if !c.forgotten && !hasEntry() {
 					t.Error("the task of a reachable host has no entry")
 				}
+				if c.wantReset && keepalives.Load() != keepaliveCount {
+					t.Errorf("%d keepalives, want %d", keepalives.Load(), keepaliveCount)
+				}
 				if c.wantReset && rounds.Load() != 2 {
-					t.Errorf("%d rounds of keepalives, want them to end with the second, which finds no connection", rounds.Load())
+					t.Errorf("%d searches, want them to end with the second, which finds no connection", rounds.Load())
 				}
 			})
 		})
 	}
+}
+
+func TestKeepalivesOutlastLongOutageAndErrorsOfOtherEndpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		addr := func(last byte) netip.Addr { return netip.AddrFrom4([4]byte{10, 44, 1, last}) }
+		b := newFakeHost(t)
+		b.tasks = func(context.Context, string) (map[string]Task, error) { return map[string]Task{}, nil }
+		b.start(JoinConfig{})
+		searches, keepalives := 0, 0
+		b.c.c.TCPConnections = func(_ context.Context, p datapath.ServicePort, _ map[netip.Addr]bool) ([]Connection, error) {
+			if p.Addr == addr(3) {
+				return nil, errors.New("busy")
+			}
+			searches++
+			return []Connection{{Client: netip.AddrPortFrom(p.Addr, 40000)}}, nil
+		}
+		b.c.c.SendTCPKeepalives = func(datapath.ServicePort, datapath.MAC, []Connection) error {
+			keepalives++
+			return nil
+		}
+		n := &network{rec: testNetwork(4242), endpoints: map[string]record.Endpoint{}}
+		if err := b.c.Admit(t.Context(), &n.rec); err != nil {
+			t.Fatal(err)
+		}
+		for id, last := range map[string]byte{"0123456789abcdef": 2, "fedcba9876543210": 3} {
+			n.endpoints[id] = record.Endpoint{ID: id, Addrs: []netip.Prefix{netip.PrefixFrom(addr(last), 16)}}
+		}
+		n.lost = lostTasks{suspects: map[netip.Addr]time.Time{addr(4): time.Now().Add(-time.Hour)}, keepalives: map[Connection]int{}}
+		const want = 10
+		failures := 0
+		for range int(want * slowSearchInterval / lostTasksInterval) {
+			if b.c.checkLostTasks(t.Context(), n) != nil {
+				failures++
+			}
+			time.Sleep(lostTasksInterval)
+		}
+		if searches != want || failures != want || keepalives != want*keepaliveCount {
+			t.Errorf("%d searches, %d failures and %d keepalives in %d minutes", searches, failures, keepalives, want)
+		}
+	})
 }

@@ -33,8 +33,7 @@ type network struct {
 	remotePorts    map[cluster.HostPort]bool   // ports that remote containers publish; true if no local container does too
 	lostPorts      map[cluster.HostPort]uint32 // published ports that another network has won, with that network's VNI
 	checkedPorts   map[cluster.HostPort]uint32 // the value of lostPorts at the last check for conflicts
-	// suspects has the time at which each task was last served on an unreachable host. Only watchLostTasks uses it.
-	suspects map[netip.Addr]time.Time
+	lost           lostTasks                   // only watchLostTasks uses it
 }
 
 // followRetryDelay is the wait before a change that the kernel rejected is retried.

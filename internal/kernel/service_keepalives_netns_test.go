@@ -55,9 +55,10 @@ func TestKeepaliveResetsIdleConnectionOnlyToLostTask(t *testing.T) {
 			defer func() { _ = server.Close() }()
 			check(server.(*net.TCPConn).SetKeepAlive(false))
 			sendKeepalives := func(task byte) int {
-				sent, err := k.SendTCPKeepalives(t.Context(), port, mac(1), map[netip.Addr]bool{addr(task): true})
+				found, err := k.TCPConnections(t.Context(), port, map[netip.Addr]bool{addr(task): true})
 				check(err)
-				return sent
+				check(k.SendTCPKeepalives(port, mac(1), found))
+				return len(found)
 			}
 
 			ensure(t, k, entriesFor(successor))

@@ -11,7 +11,7 @@ import (
 )
 
 // Connection is a container's connection to a service address.
-type Connection struct{ Client, Service netip.AddrPort }
+type Connection = struct{ Client, Service netip.AddrPort }
 
 // TCPConnections returns the connections of a container that lead to one of the tasks.
 func (s *Services) TCPConnections(ctx context.Context, p datapath.ServicePort, tasks map[netip.Addr]bool) (list []Connection, err error) {

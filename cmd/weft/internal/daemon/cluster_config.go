@@ -76,6 +76,7 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 	case s.scope == scopeGlobal:
 		c.Tasks = lookupTasks
 		c.WatchTasks = watchTasks
+		c.TCPConnections = p.kernel.TCPConnections
 		c.SendTCPKeepalives = p.kernel.SendTCPKeepalives
 	default:
 		c.Names = newNameLookup()
