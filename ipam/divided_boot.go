@@ -95,7 +95,8 @@ func (d dividedSpace) compareBlocks(ctx context.Context, p *pool, r addressReque
 }
 
 // allocateUnconfirmed assigns an address of blocks that no other host has confirmed, for the reason in unanswered. It
-// requests no blocks, and takes no address that a container expects back.
+// requests no blocks, and takes no address that a container of this host expects back. It knows the saved bindings of
+// another host only if that host has sent them since the start.
 func (d dividedSpace) allocateUnconfirmed(ctx context.Context, p *pool, r addressRequest, unanswered error) (netip.Addr, bool, error) {
 	r.peersMayHaveFree = func() bool { return true }
 	a, reserved, err := d.pick(ctx, p, r)

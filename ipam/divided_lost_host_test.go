@@ -193,3 +193,14 @@ func TestDividedAddressesTakenOverComeLast(t *testing.T) {
 			beta: addr P -> 10.44.0.1/24`)
 	})
 }
+
+func TestDividedOverlayHostAvoidsSavedBindingsOfOthersUnconfirmed(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newOverlaySites(t, 2)
+		play(t, l, all, div24, "alpha: off\nbeta: reboot")
+		all[1].Answer(t.Context(), "gamma", []byte(`{"Pool":"`+div24+`","Avoid":["10.44.0.251"]}`))
+		play(t, l, all, div24, "beta: addr P for db -> 10.44.0.252/24")
+		all[1].wantOwnership("10.44.0.252", "", true)
+	})
+}

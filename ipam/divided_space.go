@@ -42,6 +42,10 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 	provisional, err := d.compareBlocks(ctx, p, r)
 	r.blocks = p.blocks
 	r.preferred = p.blocks.Preferred()
+	if bound := p.blocks.KeptElsewhere(); len(bound) > 0 && r.kind != book.Gateway {
+		maps.Copy(bound, r.boundToOthers)
+		r.boundToOthers = bound
+	}
 	if provisional {
 		return d.allocateUnconfirmed(ctx, p, r, err)
 	}
@@ -59,10 +63,6 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 			p.mu.Unlock()
 		}
 		return a, false, err
-	}
-	if bound := p.blocks.KeptElsewhere(); len(bound) > 0 {
-		maps.Copy(bound, r.boundToOthers)
-		r.boundToOthers = bound
 	}
 	var refused error
 	peersMayHaveFree := false

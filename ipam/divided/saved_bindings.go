@@ -18,8 +18,8 @@ func (l *Ledger) savedHere() []netip.Addr {
 	return list[:min(len(list), maxSavedBindings)]
 }
 
-// noteSavedBindings replaces the list of another host. It is not stored, because hosts compare their ledgers after each
-// start.
+// noteSavedBindings replaces the list of another host. It is not stored, so a host that boots alone may assign these
+// addresses on an overlay.
 func (l *Ledger) noteSavedBindings(host string, list []netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
