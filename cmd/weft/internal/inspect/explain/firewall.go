@@ -81,7 +81,7 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 	switch {
 	case by != "" && slices.Contains([]string{"confined_nat", "confined_input", "stateless", "resolve"}, chain):
 		return egressRefused(by)
-	case chain == "asked_by": // its only drop is the reverse path check of mode routed
+	case chain == "asked_by" || chain == "reverse_path": // their only drop is the reverse path check of mode routed
 		return w.routedDropCause()
 	case slices.Contains(policyChains, chain):
 		// Chains whose names end in "asks" or "answered" enforce the sender's policy. All other chains enforce the

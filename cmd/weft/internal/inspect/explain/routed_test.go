@@ -12,6 +12,7 @@ import (
 
 func TestUnreachableRoutedContainerGetsItsCause(t *testing.T) {
 	dropped := map[Where][]nettrace.Seen{AtHost: {{Family: "inet", Table: "weft", Chain: "to_bridge", Rule: 4, Dropped: true}}}
+	droppedEarly := map[Where][]nettrace.Seen{AtHost: {{Family: "inet", Table: "weft", Chain: "reverse_path", Rule: 4, Dropped: true}}}
 	for _, c := range []struct {
 		from               netip.Addr
 		seen               map[Where][]nettrace.Seen
@@ -19,6 +20,7 @@ func TestUnreachableRoutedContainerGetsItsCause(t *testing.T) {
 	}{
 		{far, dropped, record.Announced, "only at published ports"},
 		{addr1, dropped, record.Announced, "ip route get 10.1.0.2"},
+		{addr1, droppedEarly, record.Announced, "ip route get 10.1.0.2"},
 		{far, nil, record.Drained, "weft drain --undo b"},
 		{far, nil, record.Waiting, "health check"},
 		{far, nil, record.Announced, "ask again"},
