@@ -13,3 +13,5 @@ ip xfrm state add "${esp[@]}" mode tunnel aead 'rfc4106(gcm(aes))' "0x$(printf %
 ip xfrm state delete "${esp[@]}"
 # No udev creates /dev/net/tun in advance.
 modprobe tun
+# Docker's ingress network balances with IPVS.
+modprobe -a ip_vs ip_vs_rr xt_ipvs
