@@ -82,6 +82,14 @@ func TestAdviceForSidecarDependsOnItsOwner(t *testing.T) {
 	}
 }
 
+func TestSidecarOfSidecarRestartsLast(t *testing.T) {
+	first := listedContainer("first", "running", "container:web")
+	second := listedContainer("second", "running", "container:first")
+	f := factsWithContainers(second, first, listedContainer("web", "running", "lan"))
+	f.strandedSidecars = []engine.Container{second, first}
+	wantAdvice(t, checkSidecars(f)[:1], "docker restart first second")
+}
+
 func TestOnlySidecarsOfWeftContainersAreChecked(t *testing.T) {
 	web := listedContainer("web", "running", "lan")
 	web.Project.Name = "shop"

@@ -33,7 +33,7 @@ func checkPlugins(f Facts) (list []health.Finding) {
 					x = x.RestartingBy(f.restartAdvice(name))
 				}
 				if x.Code == health.PluginFailed && p.DamagedFile() != "" {
-					x.Do = damagedStoreAdvice(p)
+					x = f.adviseOnDamagedStore(x, p)
 				}
 				if name := f.container(x.ID); name != "" && x.Code == health.PortWithheld {
 					x.Do = strings.ReplaceAll(x.Do, " CONTAINER ", " "+name+" ")
@@ -67,15 +67,34 @@ func checkPlugins(f Facts) (list []health.Finding) {
 	return list
 }
 
-// damagedStoreAdvice has the file's path on the host. The plugin's error has the one in its own mount namespace.
-func damagedStoreAdvice(p Plugin) string {
+// adviseOnDamagedStore names the file's path on the host. The plugin's error has the one in its own mount namespace.
+func (f Facts) adviseOnDamagedStore(finding health.Finding, p Plugin) health.Finding {
 	path := filepath.Join(filepath.Dir(p.Socket), p.DamagedFile())
-	advice := "type `" + steps.Line("mv", path, path+".damaged") + "`, " +
-		"and once weft status works, `weft network restore`; for what that cannot bring back, see docs/install.md, Lost records"
-	if p.BootFileDamaged() {
-		return advice
+	move := "type `" + steps.Line("mv", path, path+".damaged") + "`"
+	if !p.BootFileDamaged() {
+		return finding.Doing("restore the file from a backup; or %s, and once weft status works, `weft network restore`; "+
+			"for what that cannot bring back, see docs/install.md, Lost records", move)
 	}
-	return "restore the file from a backup; or " + advice
+	// The networks and addresses remain, so there is nothing to restore. Only a start records an endpoint again.
+	finding.Follows += "; without the file, they lose host access until they restart"
+	finding = finding.Doing("%s, and once weft status works, restart what runs: docker restart CONTAINER", move)
+	if names := f.runningOnWeft(); len(names) > 0 {
+		finding = finding.RestartingBy(f.restartAdvice(names...))
+	}
+	return finding
+}
+
+// runningOnWeft returns the names of the running containers that have a weft network.
+func (f Facts) runningOnWeft() (names []string) {
+	if f.Engine == nil {
+		return nil
+	}
+	for _, c := range f.Engine.Containers {
+		if hasProcess(c) && f.usesWeft(c) {
+			names = append(names, c.Name)
+		}
+	}
+	return names
 }
 
 // installed returns the names that an unresponsive plugin may have in the engine. If its socket does not identify

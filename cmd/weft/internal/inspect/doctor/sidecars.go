@@ -73,6 +73,21 @@ func (f Facts) isStranded(ctx context.Context, sidecar engine.Container) (bool, 
 	return explain.InOtherNamespaces(sidecar.State.Pid, pid)
 }
 
+// strandedChain returns the names of the stranded sidecars through which c shares a network, and then its own. If c
+// restarted first, it would join the old namespace again.
+func (f Facts) strandedChain(c engine.Container) []string {
+	names := []string{c.Name}
+	for range f.strandedSidecars {
+		i := slices.IndexFunc(f.strandedSidecars, c.SharesNetworkOf)
+		if i < 0 {
+			break
+		}
+		c = f.strandedSidecars[i]
+		names = slices.Insert(names, 0, c.Name)
+	}
+	return names
+}
+
 // checkSidecars reports the running sidecars in a network namespace that its owner has left.
 func checkSidecars(f Facts) (list []health.Finding) {
 	for _, c := range f.strandedSidecars {
@@ -84,7 +99,7 @@ func checkSidecars(f Facts) (list []health.Finding) {
 		}
 		finding := health.ContainerCutOff.Of("container "+c.Name, "it shares the network of %s", cause).About(c.ID)
 		finding.Follows = "it has no traffic: with --network container:, Docker leaves it in the other's old network namespace"
-		finding = finding.RestartingBy(f.restartAdvice(c.Name))
+		finding = finding.RestartingBy(f.restartAdvice(f.strandedChain(c)...))
 		finding.Do = f.afterOwner(c, finding.Do)
 		list = append(list, finding)
 	}
