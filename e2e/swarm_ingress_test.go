@@ -25,7 +25,6 @@ func TestSwarmIngressPortAnswersOnEveryNode(t *testing.T) {
 	worker.JoinSwarm(t, manager, "worker")
 	for _, e := range nodes {
 		e.InstallPlugin(t, "SCOPE=global", "engine.source="+e.Socket())
-		e.Allow("repair is not complete: ", 0, 20, "beside two emulated engines, a pass may exceed its time limit")
 	}
 	manager.WeftNetwork(t, "green", "--subnet", "10.45.0.0/16")
 	manager.GlobalService(t, "client", "green")

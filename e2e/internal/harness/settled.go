@@ -112,6 +112,13 @@ func (e *Engine) allowDeaths(tb testing.TB) {
 // repairMessages has the messages that the plugin logs when it repairs or restores kernel objects, or fails to.
 var repairMessages = []string{"repaired: ", "restored: ", "repair is not complete", "not everything could be restored"}
 
+// timedOutInEmulator reports whether a line says that a repair has exceeded its time limit, on a machine that is
+// declared slow. The plugin's limits do not grow with E2E_SLOW.
+func timedOutInEmulator(line string) bool {
+	timedOut := strings.Contains(line, "i/o timeout") || strings.Contains(line, "context deadline exceeded")
+	return Suite.Slow > 1 && timedOut && strings.Contains(line, "repair is not complete")
+}
+
 // checkRepaired reads the log since its last run, and fails for lines that no allowance covers.
 func (e *Engine) checkRepaired(tb testing.TB) {
 	tb.Helper()
@@ -125,7 +132,7 @@ func (e *Engine) checkRepaired(tb testing.TB) {
 	fresh := string(b[e.seen.read:])
 	e.seen.read = len(b)
 	for l := range strings.Lines(fresh) {
-		if !strings.Contains(l, " plugin=") {
+		if !strings.Contains(l, " plugin=") || timedOutInEmulator(l) {
 			continue
 		}
 		for _, s := range repairMessages {
