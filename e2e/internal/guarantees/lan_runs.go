@@ -67,6 +67,9 @@ func (r *runner) followRuns(e Event) {
 		if last.active && (restarts || recreated || c == nil || !c.running || !c.isOn(last.network)) {
 			r.endRun(last, restarts)
 		}
+		if restarts && last.leased && r.now().Sub(last.ended) < shutdownTime+timeMargin {
+			r.client(name).ranAtShutdown = true
+		}
 	}
 	if c := r.model.containers[unnamed]; c == nil || !c.isOn(r.lastRun(unnamed).network) { // The next one is another container.
 		client := r.client(unnamed)

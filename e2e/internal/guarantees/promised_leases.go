@@ -14,6 +14,8 @@ const (
 	briefRun = 5 * time.Minute
 	// silenceMemory is longer than weft does without a server that has not answered.
 	silenceMemory = time.Minute
+	// shutdownTime is how long before the plugin's end a container's stop counts as part of the shutdown.
+	shutdownTime = 2 * time.Minute
 	// timeMargin is more than the events between two readings of the clock take.
 	timeMargin = 4 * time.Minute
 )
