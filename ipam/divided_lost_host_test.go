@@ -16,10 +16,10 @@ const alphaAndBetaShare = `
 	alpha: pool local 10.44.0.0/24 space=blue -> P
 	beta: pool local 10.44.0.0/24 space=blue -> P`
 
-// newOverlaySites returns hosts whose networks are overlays. Beta owns 10.44.0.251 to 254, and alpha the rest.
-func newOverlaySites(t *testing.T, n int) (*lan, []*site) {
+// newOverlaySites returns two hosts whose networks are overlays. Beta owns 10.44.0.251 to 254, and alpha the rest.
+func newOverlaySites(t *testing.T) (*lan, []*site) {
 	t.Helper()
-	l, all := newSites(t, n)
+	l, all := newSites(t, 2)
 	for _, s := range all {
 		configure := s.more
 		s.more = func(c *Config) {
@@ -46,7 +46,7 @@ func (s *site) wantPreviousOnly(want bool) {
 func TestDividedOverlayHostAssignsFromOwnBlocksAlone(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, all := newOverlaySites(t, 2)
+		l, all := newOverlaySites(t)
 		beta := all[1]
 		play(t, l, all, div24, `
 			beta: addr P for web -> 10.44.0.251/24
@@ -91,7 +91,7 @@ func TestDividedLANHostRefusesNewAddressesAloneAndSaysSo(t *testing.T) {
 func TestDividedOverlayHostAssignsBeforeRequestsTimeOut(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, all := newOverlaySites(t, 2)
+		l, all := newOverlaySites(t)
 		all[1].hello = time.Hour
 		play(t, l, all, div24, "alpha: off\nbeta: reboot")
 		var g sync.WaitGroup
@@ -109,7 +109,7 @@ func TestDividedOverlayHostAssignsBeforeRequestsTimeOut(t *testing.T) {
 func TestDividedOverlayHostTransfersNothingUnconfirmed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, all := newOverlaySites(t, 2)
+		l, all := newOverlaySites(t)
 		before := all[1].blockMap()
 		play(t, l, all, div24, `
 			alpha: mute
@@ -126,7 +126,7 @@ func TestDividedOverlayHostTransfersNothingUnconfirmed(t *testing.T) {
 func TestDividedOverlayHostWithDuplicateIDRefuses(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, all := newOverlaySites(t, 2)
+		l, all := newOverlaySites(t)
 		all[0].off()
 		all[1].reboot()
 		l.set(func() { l.hosts["clone"] = &port{id: all[1].port.id, answer: all[1].Answer} })
@@ -137,7 +137,7 @@ func TestDividedOverlayHostWithDuplicateIDRefuses(t *testing.T) {
 func TestDividedOverlayHostFromBackupYieldsNewAddress(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, all := newOverlaySites(t, 2)
+		l, all := newOverlaySites(t)
 		alpha := all[0]
 		disk := alpha.save()
 		play(t, l, all, div24, "beta: addr P 10.44.0.1 -> 10.44.0.1/24\npart: alpha")
@@ -197,7 +197,7 @@ func TestDividedAddressesTakenOverComeLast(t *testing.T) {
 func TestDividedOverlayHostAvoidsSavedBindingsOfOthersUnconfirmed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		l, all := newOverlaySites(t, 2)
+		l, all := newOverlaySites(t)
 		play(t, l, all, div24, "alpha: off\nbeta: reboot")
 		all[1].Answer(t.Context(), "gamma", []byte(`{"Pool":"`+div24+`","Avoid":["10.44.0.251"]}`))
 		play(t, l, all, div24, "beta: addr P for db -> 10.44.0.252/24")
