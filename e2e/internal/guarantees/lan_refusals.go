@@ -91,6 +91,17 @@ func (r *runner) needsSecondTry(name string, refusal error) bool {
 	return r.changesMAC(name) || r.client(name).countUnknown
 }
 
+// noteFirstTry follows a start that needs a second try. It has leased an address, which another name may have released.
+func (r *runner) noteFirstTry(name string, refusal error) {
+	r.client(name).countUnknown = true
+	for other, c := range r.clients {
+		taken := strings.Contains(refusal.Error(), "after "+c.last.String()+" was leased")
+		if taken && other != name && !c.mustHold {
+			c.giveWay(false)
+		}
+	}
+}
+
 // noteRefusal ends the promises about leases that weft may have released or declined for a start that then failed.
 func (r *runner) noteRefusal(at attachment) {
 	r.refusedLately[at.container] = true

@@ -174,7 +174,7 @@ func (r *runner) startContainer(e Event) error {
 		err = r.engine.run(e.Container, c.containerConfig)
 	}
 	if r.needsSecondTry(e.Container, err) {
-		r.client(e.Container).countUnknown = true
+		r.noteFirstTry(e.Container, err)
 		err = r.engine.start(e.Container)
 	}
 	c.running = err == nil
