@@ -6,11 +6,13 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strconv"
 
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // network holds the arguments of `docker network create`.
@@ -38,7 +40,9 @@ func (n network) hasAddressSource() bool {
 // dockerArgs returns the arguments for Docker's client.
 func (n network) dockerArgs(driver string) []string {
 	args := []string{"network", "create", "-d", driver, "--ipam-driver", driver}
-	if n.ipv6 || slices.ContainsFunc(n.subnets, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
+	// Without the flag, the client of Docker 20.10 sends "no IPv6", which overrides the option.
+	ipv6ByOption, _ := strconv.ParseBool(n.options[plugin.OptionEnableIPv6])
+	if n.ipv6 || ipv6ByOption || slices.ContainsFunc(n.subnets, func(p netip.Prefix) bool { return p.Addr().Is6() }) {
 		args = append(args, "--ipv6")
 	}
 	args = append(args, n.sharedFlags()...)
