@@ -10,10 +10,12 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/ps"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 )
 
 // ps implements `weft ps`.
@@ -28,8 +30,19 @@ Before Docker 29, a note on standard error names the containers that can lose th
 	}
 	all := c.Flags().BoolP("all", "a", false, "also list stopped containers")
 	asJSON := c.Flags().Bool("json", false, "print JSON")
+	output := c.Flags().StringP("output", "o", "", "wide (all columns, as in a pipe) or json")
 	find := p.socketsFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		width := layout.Width(p.out)
+		switch input.Keyword(*output) {
+		case "":
+		case "wide":
+			width = 0
+		case "json":
+			*asJSON = true
+		default:
+			return usageErrorf("--output %s: unknown; choose from wide, json", *output)
+		}
 		plugins, incomplete := p.fetchNetworks(c.Context(), find)
 		if errors.As(incomplete, new(usageError)) {
 			return incomplete
@@ -51,7 +64,7 @@ Before Docker 29, a note on standard error names the containers that can lose th
 		if *asJSON {
 			err = p.printDocument(list, false)
 		} else {
-			err = ps.Print(p.out, list)
+			err = ps.Print(p.out, list, width)
 			p.notePins(c.Context(), client, plugins.Networks)
 		}
 		switch {
@@ -79,8 +92,11 @@ func (p program) notePins(ctx context.Context, client docker.Client, networks []
 	if err != nil || len(names) == 0 {
 		return
 	}
-	_, _ = fmt.Fprintf(p.err, "note: before Docker 29, LAN addresses can change at a restart; to keep them, type: %sweft address pin %s\n",
-		p.sudo(), strings.Join(names, " "))
+	note := "note: before Docker 29, LAN addresses can change at a restart; to keep them, type: "
+	if width := layout.Width(p.err); width > 0 {
+		note = layout.Wrap(note, width) + "\n    " // The command stays one line, so that it can be pasted.
+	}
+	_, _ = fmt.Fprintf(p.err, "%s%sweft address pin %s\n", note, p.sudo(), strings.Join(names, " "))
 }
 
 // fetchNetworks returns the networks, endpoints and pools of all plugins that serve, and the errors of the others.

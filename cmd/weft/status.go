@@ -14,6 +14,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/supervise"
@@ -35,7 +36,7 @@ func (p program) status() *cobra.Command {
 	}
 	var v statusView
 	c.Flags().BoolVar(&v.json, "json", false, "print the full status as JSON")
-	c.Flags().StringVarP(&v.output, "output", "o", "", "wide (all columns), json or yaml")
+	c.Flags().StringVarP(&v.output, "output", "o", "", "wide (all tables and columns), json or yaml")
 	c.Flags().StringArrayVarP(&v.filters, "filter", "f", nil, "only what matches KEY=VALUE: "+strings.Join(hoststatus.Filters, ", "))
 	watch := c.Flags().BoolP("watch", "w", false, "print again every two seconds")
 	find := p.socketsFlags(c.Flags())
@@ -51,9 +52,6 @@ func (p program) status() *cobra.Command {
 			return usageError{err}
 		}
 		v.Sections, v.Wide = words, v.output == "wide" // JSON and YAML output ignores the selection of sections.
-		if p.onTerminal() && !v.Wide {
-			v.Most = maxTerminalRows
-		}
 		sockets, err := find()
 		if err != nil {
 			return err
@@ -65,8 +63,12 @@ func (p program) status() *cobra.Command {
 			}
 			p.clear()
 			if err = p.showStatus(c.Context(), sockets, v); err != nil && c.Context().Err() == nil {
-				_, _ = fmt.Fprintf(p.out, "\n%s\n", terminal.Printable(err.Error()))
+				_, _ = fmt.Fprintf(p.out, "\n%s\n", p.wrapped(err.Error(), layout.Width(p.out)))
 			}
+		}
+		if width := layout.Width(p.err); err != nil && width > 0 {
+			_, _ = fmt.Fprintln(p.err, p.wrapped("weft: "+p.withNames(c.Context(), err.Error()), width))
+			return errReported
 		}
 		return err
 	}
@@ -81,14 +83,12 @@ type statusView struct {
 	filters []string
 }
 
-// maxTerminalRows limits each table on a terminal. Pipes and files get all rows.
-const maxTerminalRows = 50
-
 // showStatus prints the status of one or more plugins on this host.
 func (p program) showStatus(ctx context.Context, sockets []string, v statusView) error {
 	var failures []error
 	var found []any
 	text := v.output == "" || v.output == "wide"
+	overview := v.output == "" && len(v.Sections) == 0 && p.onTerminal()
 	networks, containers, err := p.engineNames(ctx, slices.ContainsFunc(v.filters, filtersByName))
 	if err != nil {
 		return err
@@ -103,10 +103,13 @@ func (p program) showStatus(ctx context.Context, sockets []string, v statusView)
 			h, err = h.Only(v.filters)
 		}
 		if err == nil && text {
-			err = h.Print(p.adviceOut(), v.Form)
+			err = p.printStatus(h, v.Form)
 		}
 		if err == nil {
 			found, err = append(found, h), statusError(h)
+			if err != nil && overview && h.Phase == hoststatus.Serving {
+				err = errors.New("something is wrong; see the errors above")
+			}
 		}
 		failures = append(failures, err)
 	}
@@ -118,6 +121,22 @@ func (p program) showStatus(ctx context.Context, sockets []string, v statusView)
 		failures = append(failures, p.printDocument(all, v.output == "yaml"))
 	}
 	return errors.Join(failures...)
+}
+
+// printStatus prints a plugin's status as text. Unless the form is wide, it fits the terminal.
+func (p program) printStatus(h hoststatus.Host, form hoststatus.Form) error {
+	if !form.Wide {
+		form.Width = layout.Width(p.out)
+	}
+	var text strings.Builder
+	_ = h.Print(&text, form) // writing to a memory buffer cannot fail
+	_, err := fmt.Fprint(p.out, p.wrapped(text.String(), form.Width))
+	return err
+}
+
+// wrapped prepares text for a terminal. The paths of the manual come first, because they lengthen its lines.
+func (p program) wrapped(text string, width int) string {
+	return layout.Wrap(terminal.Printable(p.withPagePaths(text)), width)
 }
 
 // filtersByName reports whether a filter selects a network or a container by something other than a hexadecimal ID.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 	"github.com/weftnet/weft/internal/displayname"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -32,10 +33,10 @@ var Sections = []string{"networks", "endpoints", "pools", "peers", "refused"}
 type Form struct {
 	Sections []string // the sections to show; empty means all
 	Wide     bool     // whether to show all columns, with each row on one line
-	Most     int      // the line limit of each table and list when all sections are shown; 0 means no limit
+	Width    int      // the width of the terminal, or 0 for a pipe; a terminal without Sections gets the overview
 }
 
-// Print writes the host as text.
+// Print writes the host as text. Tables fit form.Width; wrapping the other lines is left to the caller.
 func (d Host) Print(w io.Writer, form Form) error {
 	_, err := io.WriteString(terminal.Writer{Writer: w}, d.displayNames().Replace(d.text(form)))
 	return err
@@ -59,16 +60,13 @@ func (d Host) text(form Form) string {
 		d.Now = time.Now()
 	}
 	all := len(form.Sections) == 0
+	if all && form.Width > 0 && d.Phase == Serving {
+		return d.overview(form.Width)
+	}
 	if all || d.Phase != Serving {
-		name := d.Version
-		if d.Instance != "" {
-			name += ", instance " + d.Instance
-		}
-		fmt.Fprintf(&b, "weft %s: %s\n", name, d.Phase)
+		b.WriteString(d.headline())
 	}
-	if d.Cluster.KeyPending {
-		fmt.Fprintln(&b, "deriving the cluster's key from SECRET; other hosts connect after that")
-	}
+	b.WriteString(d.keyPending())
 	if d.Error != "" {
 		fmt.Fprintln(&b, d.Error)
 	}
@@ -88,13 +86,13 @@ func (d Host) text(form Form) string {
 		if !all && !requested || empty {
 			continue
 		}
-		if all && form.Most > 0 {
-			section.rows = shorten(section.rows, form.Most, section.name)
-		}
 		if all || slices.Contains(poolSections, section.name) {
 			b.WriteString("\n")
 		}
-		_ = terminal.Table(&b, section.rows) // writing to a memory buffer cannot fail
+		b.WriteString(layout.Table(section.rows, form.Width, optionalColumns[section.name]...))
+		if form.Width > 0 && optionalColumns[section.name] != nil && !layout.Fits(section.rows, form.Width) {
+			b.WriteString("(-o wide shows more columns)\n")
+		}
 	}
 	if all {
 		b.WriteString("\n" + d.drift(form))
@@ -105,20 +103,30 @@ func (d Host) text(form Form) string {
 // poolSections are the sections that are shown with the pools.
 var poolSections = []string{"names", "leases"}
 
-// shorten cuts a table to most rows, and keeps the notes below it.
-func shorten(rows [][]string, most int, section string) [][]string {
-	end := slices.IndexFunc(rows, func(r []string) bool { return len(r) == 1 })
-	if end < 0 {
-		end = len(rows)
+// optionalColumns has the columns that a section omits on a narrow terminal.
+var optionalColumns = map[string][]string{
+	"networks":  {"ENDPOINTS"},
+	"endpoints": {"ENDPOINT", "NETWORK"},
+	"pools":     {"GATEWAY", "SIZE"},
+	"names":     {"SPACE", "POOL", "MAC"},
+	"leases":    {"SPACE"},
+}
+
+// headline names the plugin and its phase.
+func (d Host) headline() string {
+	name := d.Version
+	if d.Instance != "" {
+		name += ", instance " + d.Instance
 	}
-	if end <= 1+most {
-		return rows
+	return fmt.Sprintf("weft %s: %s\n", name, d.Phase)
+}
+
+// keyPending returns a line while the cluster's key is not ready.
+func (d Host) keyPending() string {
+	if !d.Cluster.KeyPending {
+		return ""
 	}
-	if slices.Contains(poolSections, section) {
-		section = "pools"
-	}
-	more := fmt.Sprintf("… %d more lines: `weft status %s`", end-1-most, section)
-	return slices.Concat(rows[:1+most], [][]string{{more}}, rows[end:])
+	return "deriving the cluster's key from SECRET; other hosts connect after that\n"
 }
 
 // column is one column of a table of Ts.
@@ -186,15 +194,12 @@ func (d Host) drift(form Form) string {
 	default:
 		fmt.Fprintf(&b, "interfaces and firewall rules were checked %s ago\n", d.ago(d.Drift.Checked))
 	}
-	if len(d.Guard) > 0 {
-		fmt.Fprintf(&b, "weft turned on %s forwarding, for containers only (`weft set FORWARD_GUARD=off` forwards all traffic)\n",
-			strings.Join(d.Guard, " and "))
-	}
+	b.WriteString(d.forwardGuard())
 	if len(d.Unclaimed) > 0 {
 		f := unclaimed(d.Unclaimed)
 		fmt.Fprintf(&b, "%s: %s; %s\n", f.Title, f.Detail, f.Do)
 		if form.Wide {
-			firstLines(&b, d.Unclaimed, 0)
+			writeIndented(&b, d.Unclaimed)
 		}
 	}
 	if d.Drift.Error != "" {
@@ -202,18 +207,22 @@ func (d Host) drift(form Form) string {
 	}
 	if len(d.Drift.Repaired) > 0 {
 		fmt.Fprintf(&b, "repaired %s ago (`weft logs` has the details):\n", d.ago(d.Drift.RepairedAt))
-		firstLines(&b, d.RepairSummary(), form.Most)
+		writeIndented(&b, d.RepairSummary())
 	}
 	return b.String()
 }
 
-// firstLines writes the first most lines of a list, or all lines if most is 0.
-func firstLines(b *strings.Builder, lines []string, most int) {
-	for i, l := range lines {
-		if most > 0 && i == most {
-			fmt.Fprintf(b, "  … %d more lines: `weft status | less`\n", len(lines)-most)
-			return
-		}
+// forwardGuard returns a line if the host forwards only for containers.
+func (d Host) forwardGuard() string {
+	if len(d.Guard) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("weft turned on %s forwarding, for containers only (`weft set FORWARD_GUARD=off` forwards all traffic)\n",
+		strings.Join(d.Guard, " and "))
+}
+
+func writeIndented(b *strings.Builder, lines []string) {
+	for _, l := range lines {
 		fmt.Fprintf(b, "  %s\n", l)
 	}
 }

@@ -12,10 +12,7 @@ import (
 )
 
 func (d Host) endpoints(wide bool) [][]string {
-	names, networks := d.Holders(), map[string]string{}
-	for _, n := range d.Networks {
-		networks[n.ID] = Title(n)
-	}
+	names, networks := d.Holders(), d.networkTitles()
 	plain := !slices.ContainsFunc(d.Endpoints, func(e status.Endpoint) bool { return len(e.Options()) > 0 })
 	table := rows(d.Endpoints, wide, slices.DeleteFunc([]column[status.Endpoint]{
 		{"ENDPOINT", false, func(e status.Endpoint) []string { return []string{terminal.Short(e.ID)} }},

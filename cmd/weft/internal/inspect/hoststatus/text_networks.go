@@ -15,6 +15,15 @@ import (
 // Title returns the name of a network, or its short ID.
 func Title(n status.Network) string { return cmp.Or(n.Name, terminal.Short(n.ID)) }
 
+// networkTitles returns the titles of the networks, by ID.
+func (d Host) networkTitles() map[string]string {
+	titles := map[string]string{}
+	for _, n := range d.Networks {
+		titles[n.ID] = Title(n)
+	}
+	return titles
+}
+
 func (d Host) networks(wide bool) [][]string {
 	table := rows(d.Networks, wide, []column[status.Network]{
 		{"NETWORK", false, func(n status.Network) []string { return []string{Title(n)} }},

@@ -3,7 +3,6 @@ package hoststatus
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -169,37 +168,6 @@ func TestPoolTableOmitsClusterCountWithoutEtcd(t *testing.T) {
 		"this host has no addresses of pool fd00::/64 yet: the next container asks other hosts for some\n"
 	if diff := cmp.Diff(want, out.String()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
-	}
-}
-
-// A terminal shows the first lines of a long table, and all notes below the table.
-func TestLongTablesAreTruncatedButKeepNotes(t *testing.T) {
-	h := example()
-	h.Endpoints = slices.Repeat(h.Endpoints[:1], 60)
-	h.Endpoints[59].LeftOut = []string{"a route"}
-	h.Drift.Repaired = nil
-	for i := range 60 {
-		h.Drift.Repaired = append(h.Drift.Repaired, fmt.Sprintf("bridge wfb%d: made", i))
-	}
-	lines := func(most int, sections ...string) []string {
-		var out strings.Builder
-		if err := h.Print(&out, Form{Most: most, Sections: sections}); err != nil {
-			t.Fatal(err)
-		}
-		return strings.Split(out.String(), "\n")
-	}
-	all, some := lines(0), lines(50)
-	if !slices.Contains(some, "  … 10 more lines: `weft status | less`") {
-		t.Errorf("all repairs are shown:\n%s", strings.Join(some, "\n"))
-	}
-	if left := len(all) - len(some) - 9; left < 9 || !slices.Contains(some, fmt.Sprintf("… %d more lines: `weft status endpoints`", left+1)) {
-		t.Errorf("%d lines are left out of\n%s", left, strings.Join(some, "\n"))
-	}
-	if !strings.Contains(strings.Join(some, "\n"), "a route") {
-		t.Error("the note is left out")
-	}
-	if !slices.Equal(lines(50, "endpoints"), lines(0, "endpoints")) {
-		t.Error("the section alone is shortened")
 	}
 }
 

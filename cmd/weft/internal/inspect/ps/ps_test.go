@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/listing"
 )
@@ -33,7 +34,7 @@ func TestPortsOfWeftAndDockerAreMerged(t *testing.T) {
 			[]status.Port{{Proto: "tcp", Host: "192.0.2.1:80", Container: httpPort, Waiting: true}}, nil,
 		},
 	} {
-		if got := cell(Ports(c.weft, c.docker)); got != want {
+		if got := layout.List(Ports(c.weft, c.docker)); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
@@ -57,7 +58,21 @@ side  0123456789ab  Up      container:web  -                     -
 old   redis         Exited  a ?b           -                     -
 `
 	var got strings.Builder
-	if err := Print(&got, list); err != nil || got.String() != want {
+	if err := Print(&got, list, 0); err != nil || got.String() != want {
 		t.Errorf("%v; got\n%swant\n%s", err, &got, want)
+	}
+}
+
+func TestCompactPortsOmitAddressOnlyForBothFamilies(t *testing.T) {
+	ipv4, ipv6 := netip.IPv4Unspecified(), netip.IPv6Unspecified()
+	got := CompactPorts([]Port{
+		{Proto: "udp", Addr: ipv4, HostPort: 53, ContainerPort: 53, More: 1},
+		{Proto: "udp", Addr: ipv6, HostPort: 53, ContainerPort: 53, More: 1},
+		{Proto: "tcp", Addr: ipv4, HostPort: 8080, ContainerPort: 80},
+		{Proto: "tcp", Addr: ipv6, HostPort: 8081, ContainerPort: 80},
+		{Proto: "tcp", ContainerPort: 443},
+	})
+	if want := "53-54->53-54/udp, 0.0.0.0:8080->80, [::]:8081->80, 443/tcp"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -1,0 +1,146 @@
+package hoststatus
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/ps"
+	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/slaac"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// overview is the status for a terminal: what is wrong, then a row for each network, container and peer.
+func (d Host) overview(width int) string {
+	var b strings.Builder
+	if problems := d.problems(); problems != "" {
+		b.WriteString(problems + "\n")
+	}
+	b.WriteString(d.headline() + d.keyPending())
+	peers := slices.DeleteFunc(d.peers(), func(row []string) bool { return len(row) == 1 }) // The notes are among the problems.
+	for _, table := range [][][]string{d.networkSummary(), d.containerSummary(), peers} {
+		if len(table) > 1 {
+			slices.SortFunc(table[1:], slices.Compare)
+			b.WriteString("\n" + layout.Table(table, width, "NETWORKS", "TUNNEL", "ENCRYPTED"))
+		}
+	}
+	b.WriteString("\n" + d.forwardGuard())
+	if len(d.Networks) == 0 {
+		b.WriteString("no networks; `weft network create` makes one\n")
+	}
+	if len(d.Drift.Repaired) > 0 {
+		fmt.Fprintf(&b, "last repair: %s ago; `weft logs` has the details\n", d.ago(d.Drift.RepairedAt))
+	}
+	if len(d.Refused) > 0 {
+		b.WriteString("egress_allow has refused connections; `weft status refused` lists them\n")
+	}
+	b.WriteString("Details: weft status networks, endpoints, pools or peers; all with -o wide\n")
+	return b.String()
+}
+
+// problems lists the findings. Consecutive ones with the same remedy share it.
+func (d Host) problems() string {
+	var b strings.Builder
+	findings := d.Findings()
+	for i, f := range findings {
+		remedy := f.Remedy()
+		shared := i+1 < len(findings) && findings[i+1].Remedy() == remedy
+		if f.Code == health.PolicyLost { // A line break would change the policy in that command.
+			remedy = "`weft doctor` prints the command that sets it again"
+		}
+		f.Do = ""
+		fmt.Fprintf(&b, "%s: %s\n", strings.ToUpper(string(f.Severity)), f)
+		if remedy != "" && !shared {
+			fmt.Fprintf(&b, "  do: %s\n", remedy)
+		}
+	}
+	for _, n := range d.Networks {
+		if len(n.EmptyGroups) > 0 {
+			fmt.Fprintf(&b, "NOTE: network %s: %s\n", Title(n), policy.Unused(n.EmptyGroups))
+		}
+	}
+	if slices.ContainsFunc(d.Endpoints, func(e status.Endpoint) bool { return len(e.LeftOut) > 0 }) {
+		b.WriteString("NOTE: some settings from a DHCP or address server are ignored; `weft status endpoints` lists them\n")
+	}
+	return b.String()
+}
+
+func (d Host) networkSummary() [][]string {
+	table := [][]string{{"NETWORK", "MODE", "CONTAINERS", "SUBNETS"}}
+	for _, n := range d.Networks {
+		mode := n.Mode
+		if parent := n.Options["parent"]; parent != "" {
+			mode += " on " + parent
+		}
+		if n.Internal {
+			mode += " (internal)"
+		}
+		subnets := each(n.Subnets, func(s status.Subnet) string { return s.Pool.String() })
+		table = append(table, []string{Title(n), mode, fmt.Sprint(n.Endpoints), layout.List(subnets)})
+	}
+	return table
+}
+
+// containerSummary merges the endpoints of each container into one row. An endpoint's ID stands for an unknown name.
+func (d Host) containerSummary() [][]string {
+	holders, titles, leaseEnds := d.Holders(), d.networkTitles(), d.leaseEnds()
+	containers := map[string][]status.Endpoint{}
+	for _, e := range d.Endpoints {
+		name := cmp.Or(container(e, holders), terminal.Short(e.ID))
+		if e.State != "up" {
+			name += " (" + e.State + ")"
+		}
+		containers[name] = append(containers[name], e)
+	}
+	table := [][]string{{"CONTAINER", "NETWORKS", "ADDRESSES", "LEASE", "PORTS"}}
+	for name, endpoints := range containers {
+		slices.SortFunc(endpoints, func(a, b status.Endpoint) int { return cmp.Compare(titles[a.Network], titles[b.Network]) })
+		var networks, addrs, leases []string
+		var ports []status.Port
+		for _, e := range endpoints {
+			networks = append(networks, titles[e.Network])
+			ports = append(ports, e.Ports...)
+			for _, a := range e.Addrs {
+				if !slaac.IsPlaceholder(a.Addr()) {
+					addrs = append(addrs, a.Addr().String())
+				}
+				if end, ok := leaseEnds[TenantAddr{holders.tenants[e.Network], a.Addr()}]; ok {
+					leases = append(leases, end)
+				}
+			}
+		}
+		table = append(table, []string{name, layout.List(networks), layout.List(addrs), layout.List(leases), ps.CompactPorts(ps.Ports(ports, nil))})
+	}
+	if len(leaseEnds) == 0 {
+		return layout.Without(table, "LEASE")
+	}
+	return table
+}
+
+// leaseEnds says how long the lease of each address still lasts.
+func (d Host) leaseEnds() map[TenantAddr]string {
+	ends := map[TenantAddr]string{}
+	for _, p := range d.Pools {
+		if p.DHCP == nil {
+			continue
+		}
+		for _, l := range p.DHCP.Leases {
+			left := d.ago(d.Now.Add(-l.Expires.Sub(d.Now)))
+			switch {
+			case l.Refused:
+				left = "refused"
+			case l.Lease.Valid == infiniteLease:
+				left = "forever"
+			case !l.Expires.After(d.Now):
+				left = "expired"
+			}
+			ends[TenantAddr{p.Tenant(), l.Address}] = left
+		}
+	}
+	return ends
+}

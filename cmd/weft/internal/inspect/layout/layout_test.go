@@ -1,0 +1,62 @@
+package layout
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+var example = [][]string{
+	{"NAME", "IMAGE", "ADDRESSES", "PORTS"},
+	{"web", "nginx", "10.0.0.2, 2001:db8::1234:2", "80/tcp, 443/tcp"},
+	{"db", "postgres", "10.0.0.3", "-"},
+	{"note"},
+}
+
+func TestTableWrapsCellsAndDropsOptionalColumns(t *testing.T) {
+	const whole = `NAME  IMAGE     ADDRESSES                   PORTS
+web   nginx     10.0.0.2, 2001:db8::1234:2  80/tcp, 443/tcp
+db    postgres  10.0.0.3                    -
+note
+`
+	const narrow = `NAME  ADDRESSES  PORTS
+web   10.0.0.2   80/tcp, 443/tcp
+      2001:db8::1234:2
+db    10.0.0.3   -
+note
+`
+	for width, want := range map[int]string{0: whole, 59: whole, 32: narrow} {
+		if diff := cmp.Diff(want, Table(example, width, "IMAGE")); diff != "" {
+			t.Errorf("%d columns (-want +got):\n%s", width, diff)
+		}
+	}
+}
+
+func TestTableKeepsEveryWordAtEveryWidth(t *testing.T) {
+	words := func(text string) []string {
+		return slices.Sorted(strings.FieldsSeq(strings.ReplaceAll(text, ",", "")))
+	}
+	for width := 1; width < 70; width++ {
+		text := Table(example, width)
+		if !slices.Equal(words(text), words(Table(example, 0))) {
+			t.Errorf("%d columns: the words differ:\n%s", width, text)
+		}
+		for line := range strings.SplitSeq(text, "\n") {
+			if len(line) > width && strings.Contains(line, " ") {
+				t.Errorf("%d columns: %q is too long", width, line)
+			}
+		}
+	}
+}
+
+func TestWrapKeepsCommandOnOneLine(t *testing.T) {
+	const text = "a  b\n  do: free the address; then: docker restart web\n"
+	const wrapped = "a  b\n  do: free the address; then:\n      docker restart web\n"
+	for width, want := range map[int]string{0: text, 48: text, 44: wrapped} {
+		if got := Wrap(text, width); got != want {
+			t.Errorf("%d columns: got %q, want %q", width, got, want)
+		}
+	}
+}

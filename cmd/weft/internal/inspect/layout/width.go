@@ -1,0 +1,29 @@
+// Package layout fits tables and text into the width of a terminal. It never cuts a word, so names, addresses and
+// ports stay whole.
+//
+// Entry points: [Width], [Table], [Wrap].
+package layout
+
+import (
+	"cmp"
+	"io"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// defaultWidth applies to a terminal that does not know its size, such as a serial console.
+const defaultWidth = 80
+
+// Width returns the number of columns of a terminal, or 0 if w is not one.
+func Width(w io.Writer) int {
+	f, ok := w.(*os.File)
+	if !ok {
+		return 0
+	}
+	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
+	if err != nil {
+		return 0
+	}
+	return cmp.Or(int(size.Col), defaultWidth)
+}
