@@ -182,7 +182,7 @@ func TestIPv6WithoutDHCPv6Server(t *testing.T) {
 	router.setPrefix(t, firstPrefix)
 	e.LeaseNetwork(t, "lan", "lan0", onMacvlan...)
 	e.Run(t, "web", "--network", "lan")
-	explainSays(t, e, "web", "["+threadDevice+"]:80", "weft network create lan --lan --ipv6", "accept_ra_rt_info_max_plen=64")
+	explainSays(t, e, "web", "["+threadDevice+"]:80", "weft network update lan --ipv6", "accept_ra_rt_info_max_plen=64")
 	e.RemoveAll(t)
 
 	e.LeaseNetwork(t, "lan", "lan0", append(onMacvlan, "--ipv6")...)

@@ -40,7 +40,7 @@ func TestPublishedPortsServeContainersOnOtherBridges(t *testing.T) {
 		e.Must(t, "network", "create", "-d", harness.Driver, "back")
 		e.Run(t, "app", "--network", "back", "-p", "8080:80", "-p", "8081:81", "-p", "8080:53/udp")
 		wantSourceAtHostPort(t, e, "client", "8080", e.Address(t, "client", "proxy"))
-		explainSays(t, e, "client", "host:8080", "reaches", "network back with -o masquerade_bridges=true", "<nil>")
+		explainSays(t, e, "client", "host:8080", "reaches", "weft network update back -o masquerade_bridges=true", "<nil>")
 		explainSays(t, e, "client", "host:8080/udp", "reaches", "masquerade_bridges=true", "<nil>")
 
 		e.Must(t, "network", "connect", "proxy", "app")

@@ -136,7 +136,7 @@ func (p program) noDNSServerNote(ctx context.Context, sockets []string, instance
 			return ""
 		}
 	}
-	return "lookups of these names time out until the plugin runs and has such a network; create one with -o dns=true\n"
+	return "lookups of these names time out until the plugin runs and has such a network; type: weft network update NETWORK -o dns=true\n"
 }
 
 // changeDomains adds the domains in words to a list, or removes them.

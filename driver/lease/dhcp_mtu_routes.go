@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // Settings are what a DHCP server sent with an address. They are untrusted: any device on the LAN may act as the
@@ -42,7 +43,8 @@ func ApplyMTU(n record.Network, e *record.Endpoint, mtu int, onParent bool) (not
 	case mtu < least:
 		return fmt.Sprintf("MTU %d is below the %d that every device supports", mtu, least)
 	case !onParent:
-		return fmt.Sprintf("MTU %d would also apply to the bridge, and so to the host; to use it, create the network with -o mtu=%d", mtu, mtu)
+		advice := remedy.SetOption(n.ID, fmt.Sprintf("mtu=%d", mtu))
+		return fmt.Sprintf("MTU %d would also apply to the bridge, and so to the host; to use it, %s", mtu, advice)
 	}
 	e.MTU = mtu
 	return ""

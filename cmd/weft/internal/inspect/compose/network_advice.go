@@ -8,7 +8,7 @@ import (
 
 // changesNetwork matches a clause of advice whose flags are for the network in question. Other flags are for another
 // network, or are part of a command to type.
-var changesNetwork = regexp.MustCompile(`create (the |that )?network |use -o |, with -o `)
+var changesNetwork = regexp.MustCompile(`create (the |that )?network |use -o `)
 
 // yamlOfFlags maps the flags of docker network create to the keys of a network in a Compose file. Flow style keeps the
 // advice in one line.

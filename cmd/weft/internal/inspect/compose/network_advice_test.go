@@ -46,6 +46,9 @@ func TestRemediesOfFindingsBecomeValidYAML(t *testing.T) {
 	flag := regexp.MustCompile(` (-o \S+=|--subnet|--gateway|--ip-range|--ipam-|--internal|--ipv6)`)
 	snippet := regexp.MustCompile("`([a-z_6]+: [^`]+)`")
 	for _, k := range health.Kinds() {
+		if strings.Contains(k.Do, "weft network update") {
+			continue // that command prints the YAML itself
+		}
 		got := NetworkAdvice(k.Do, "2.40.3")
 		if flag.MatchString(got) {
 			t.Errorf("%s keeps a flag: %s", k.Code, got)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
@@ -154,11 +155,14 @@ func (f Facts) defaultOptionFindings(n comparedNetwork) (list []health.Finding) 
 			code = health.EngineStricter
 		}
 		x := code.Of("network "+n.docker.Name, "it lacks %s of default-network-opts", o).About(n.ID)
-		value := cmp.Or(o.Value, "true") // Docker's option encrypted needs no value.
+		flag := netchange.Option(o.Key, cmp.Or(o.Value, "true")) // Docker's option encrypted needs no value.
+		if o.Key == plugin.OptionEnableIPv6 {
+			flag = netchange.IPv6
+		}
 		if o.Conflict != nil {
 			x = x.Doing("use Docker's driver, or resolve this conflict: %v", o.Conflict)
 		} else {
-			x = x.Doing("create the network again with -o %s=%s", o.Key, value)
+			x = x.Doing("%s", netchange.Advice(n.docker, n.Network, flag))
 		}
 		list = append(list, x)
 	}
@@ -177,7 +181,7 @@ type ignoredSetting struct {
 func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
 	const (
 		masquerades   = "weft still masquerades, so containers reach the outside"
-		noMasquerades = "if they should not, give the network the option " + plugin.OptionMasquerade + "=false"
+		noMasquerades = "if they should not: weft network update NETWORK -o " + plugin.OptionMasquerade + "=false"
 	)
 	c := f.EngineConfig
 	ownMark := fmt.Sprintf("%#x/%#[1]x", datapath.AcceptMark)
@@ -222,7 +226,7 @@ func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
 		name: "allow-direct-routing", isSet: c.AllowDirectRouting, code: health.EngineDiffers,
 		affects:    lacks(plugin.OptionTrusted),
 		difference: "in gateway mode nat, other hosts cannot reach published ports at the containers' addresses",
-		remedy:     "give the network the option " + plugin.OptionTrusted + "=INTERFACE",
+		remedy:     "weft network update NETWORK -o " + plugin.OptionTrusted + "=INTERFACE",
 	}, {
 		name: "bridge-accept-fwmark", isSet: c.AcceptMark != "" && c.AcceptMark != ownMark, code: health.EngineDiffers,
 		affects:    comparedNetwork.forwardedBridge,

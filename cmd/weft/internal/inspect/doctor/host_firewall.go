@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
@@ -95,6 +96,7 @@ func (f Facts) hostFirewallFinding(p Plugin, n status.Network, family record.Fam
 		return x, !w.denies
 	}
 	x = health.FirewallBypassed.Of(subject, "%s over IPv%d", ports, family)
+	x = x.Doing("%s", netchange.AdviceFor(f.Engine, n, "-o host_firewall=true"))
 	if !slices.ContainsFunc(f.Host.Links, func(l link) bool { return l.Name == n.Link && l.Ours && l.Kind == "bridge" }) {
 		x = x.Doing("publish on 127.0.0.1, or on a plain bridge network with -o host_firewall=true")
 	}

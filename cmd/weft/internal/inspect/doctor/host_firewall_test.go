@@ -24,7 +24,7 @@ func hostWithUFW() Facts {
 }
 
 func TestPortsOpenDespiteHostFirewallAreReported(t *testing.T) {
-	const bypassed = "again with -o host_firewall=true"
+	const bypassed = "weft network update aaaaaaaaaaaa -o host_firewall=true"
 	only := func(c hostinfo.Chain) func(*Facts) {
 		return func(f *Facts) {
 			f.Host.Forward = nil

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
@@ -68,7 +69,8 @@ func (f Facts) ufwFinding(p Plugin, n status.Network, rules policy.Policy, bypas
 		return x.Doing("this network can have no policy: publish on 127.0.0.1, or on a network that can")
 	}
 	if n.Options["fastpath"] == "true" {
-		return x.Doing("a network with fastpath=true can have no policy: create it again without that option or with host_firewall=true, or publish on 127.0.0.1")
+		return x.Doing("a network with fastpath=true can have no policy: publish on 127.0.0.1; or, to let ufw decide: %s",
+			netchange.AdviceFor(f.Engine, n, "-o host_firewall=true"))
 	}
 	var listeners []policy.Listener
 	for _, b := range bypass {

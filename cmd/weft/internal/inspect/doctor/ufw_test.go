@@ -37,7 +37,7 @@ func TestPublishedPortsThatBypassUFWAreReported(t *testing.T) {
 		{deny, "also closes 80/tcp", func(f *Facts) { publish(f, "0.0.0.0:80", "10.7.0.3:80", 0) }},
 		{deny, "can have no policy", func(f *Facts) { f.Plugins[0].Networks[0].Mode = "macvlan" }},
 		{deny, "can have no policy", func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"egress": "group:vpn"} }},
-		{deny, "without that option", func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"fastpath": "true"} }},
+		{deny, "update aaaaaaaaaaaa -o host_firewall=true", func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"fastpath": "true"} }},
 		{deny, "on all hosts", func(f *Facts) { f.Plugins[0].Networks[0].Mode = "overlay" }},
 		{deny, "policy --socket '/run/a' set", func(f *Facts) { f.Plugins = append(f.Plugins, Plugin{}) }},
 		{deny, "", func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"policy": "open"} }}, // the policy's text is unknown

@@ -23,8 +23,8 @@ func (w *pathCheck) noteAsymmetricPath(a *Answer) {
 	if !arrived || direct || out.Name != record.OwnLink(from.Network) {
 		return
 	}
-	advice := "use this host's address on the card with its default route; or " +
-		w.networkAdvice(from.NetworkName, "create the network with -o host_address=ADDRESS, a free one of its subnet, and use that")
+	advice := "use this host's address on the card with its default route; or give it a free one of the subnet, and use that: " +
+		w.changeAdvice(from, "-o host_address=ADDRESS")
 	if near, ok := addressInSubnet(inside, slices.Concat(parent.Addrs, out.Addrs), w.From.Addr); ok {
 		advice = "use this host's address " + near.String()
 	}

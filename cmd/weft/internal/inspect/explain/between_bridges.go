@@ -85,8 +85,8 @@ func (f *Facts) noteKeptSource(a *Answer) {
 	if !f.sourceKept || network.Mode != record.ModeBridge || network.Options[record.OptionMasqueradeBridges] != "" || !f.masquerades(from.Network) {
 		return
 	}
-	remedy := f.networkAdvice(to.NetworkName, fmt.Sprintf("create network %s with -o %s=true", to.NetworkName, record.OptionMasqueradeBridges))
-	note := fmt.Sprintf("%s sees the client at %s, not at its gateway as with Docker's bridge; if it serves only its own subnet, %s",
+	remedy := f.changeAdvice(to, "-o "+record.OptionMasqueradeBridges+"=true")
+	note := fmt.Sprintf("%s sees the client at %s, not at its gateway as with Docker's bridge; if it serves only its own subnet: %s",
 		f.publisher.Name, f.From.Addr, remedy)
 	a.Differs = cmp.Or(a.Differs, note)
 }

@@ -60,7 +60,7 @@ func TestMasqueradeBridgesIsNamedOnlyWhereItChangesTheSource(t *testing.T) {
 		change(w.Facts)
 		var a Answer
 		w.noteKeptSource(&a)
-		if strings.Contains(a.Differs, "network default with -o masquerade_bridges=true") != (name == "source kept") {
+		if strings.Contains(a.Differs, "weft network update default -o masquerade_bridges=true") != (name == "source kept") {
 			t.Errorf("%s: got %q", name, a.Differs)
 		}
 	}

@@ -81,7 +81,7 @@ func newCollector(src Sources, q Question) *collector {
 	c := &collector{say: src.Say, Facts: Facts{Port: q.Port, UDP: q.UDP, behindPort: q.behindPort, Plugin: src.Plugin, Seen: map[Where][]nettrace.Seen{}}}
 	c.lookedUp = q.resolved.IsValid()
 	c.timeouts = src.Timeouts
-	c.composeVersions = src.Engine.ComposeVersions()
+	c.engineNetworks = src.Engine.Networks
 	for _, h := range src.Hosts {
 		c.Networks = append(c.Networks, h.Networks...)
 		c.Endpoints = append(c.Endpoints, h.Endpoints...)

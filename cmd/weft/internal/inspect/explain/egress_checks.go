@@ -2,8 +2,10 @@ package explain
 
 import (
 	"fmt"
+	"net"
 	"slices"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/allowlist"
@@ -50,11 +52,24 @@ func (w *pathCheck) checkEgress() {
 		return
 	}
 	if w.site() && !list.Name(w.To.Name, w.Port) || w.To.Kind == ThisHost || !list.NamesAt(w.Port) {
-		w.block("host", egressRefused(by))
+		w.block("host", w.egressRefused())
 	}
 }
 
-func egressRefused(network string) cause {
-	return cause{EgressRefused, network, fmt.Sprintf("egress_allow of network %s does not allow it", network),
-		"create the network again with it in egress_allow"}
+// egressRefused returns the cause for a receiver that egress_allow lacks. An entry without a port opens all of them,
+// so the remedy says that.
+func (f *Facts) egressRefused() cause {
+	from, _ := f.From.endpoint()
+	_, list := f.egressAllowlist()
+	entry := f.To.Addr.String()
+	lead := "to allow all traffic to that address: "
+	if f.Port != 0 && !f.UDP {
+		if f.site() && !list.Name(f.To.Name, f.Port) {
+			entry = f.To.Name
+		}
+		entry = net.JoinHostPort(entry, fmt.Sprint(f.Port))
+		lead = ""
+	}
+	do := lead + f.changeAdvice(from, netchange.Option("egress_allow", list.String()+","+entry))
+	return cause{EgressRefused, from.NetworkName, fmt.Sprintf("egress_allow of network %s does not allow it", from.NetworkName), do}
 }

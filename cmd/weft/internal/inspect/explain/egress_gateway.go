@@ -49,8 +49,7 @@ func (w *pathCheck) closedByGateway(code health.Code) (c cause, ok bool) {
 		c.do = "that is by design; run the service in a container on network " + from.NetworkName
 	case w.To.Kind == Address && (a.IsPrivate() || sharedSpace.Contains(a)):
 		c.why += "private addresses, such as the LAN's, are closed to it"
-		c.do = fmt.Sprintf("for one behind the tunnel, create the network with --subnet and -o routes='%s via GATEWAY'", netip.PrefixFrom(a, a.BitLen()))
-		c.do = w.networkAdvice(from.NetworkName, c.do)
+		c.do = "for one behind the tunnel: " + w.routeAdvice(from, a)
 	case w.To.Kind == Container && len(w.commonNetworks()) == 0:
 		c.why += "other networks are closed to it"
 		c.do = "connect both to a network with --internal"

@@ -86,13 +86,11 @@ func Explain(f Facts) Answer {
 	switch {
 	case !a.Reachable || f.Fits == 0:
 	case f.Port != 0: // the probe to the port succeeded, so perhaps only pings are lost
-		a.Differs = fmt.Sprintf("pings of more than %d bytes are lost; if connections hang, create the network with -o mtu=%[1]d", f.Fits)
-		a.Differs = f.mtuAdvice(a.Differs)
+		a.Differs = fmt.Sprintf("pings of more than %d bytes are lost; if connections hang: %s", f.Fits, f.mtuAdvice())
 	default:
 		a.Reachable, a.Code, a.Culprit = false, LargePacketsLost, fmt.Sprint(f.Fits)
 		a.Why = fmt.Sprintf("packets of more than %d bytes are lost on the path, and the sender gets no ICMP error", f.Fits)
-		a.Do = fmt.Sprintf("create the network with -o mtu=%d, or allow ICMP \"fragmentation needed\" on the path", f.Fits)
-		a.Do = f.mtuAdvice(a.Do)
+		a.Do = `allow ICMP "fragmentation needed" on the path; or ` + f.mtuAdvice()
 		a.Steps = append(a.Steps, Step{Where: f.From.Name, Found: fmt.Sprintf("its interface allows packets of %d bytes; %s", f.Full, a.Why), Stops: true})
 	}
 	w.noteAsymmetricPath(&a)
@@ -203,7 +201,7 @@ func (w *pathCheck) checkLANToBridge() {
 	to, _ := w.To.endpoint()
 	do := fmt.Sprintf("docker network connect %s %s; or publish the port with -p, and use an address of this host", to.NetworkName, w.From.Name)
 	if n, known := w.network(from.Network); known && n.Options["host_access"] != "true" {
-		do += w.networkAdvice(from.NetworkName, ", with -o host_access=true on network "+from.NetworkName)
+		do += ", which needs host access: " + w.changeAdvice(from, hostAccessFlag)
 	}
 	w.block(w.From.Name, cause{NetworksApart, to.NetworkName,
 		fmt.Sprintf("%s is on the LAN, which reaches the containers of network %s only at published ports", w.From.Name, to.NetworkName), do})

@@ -27,8 +27,8 @@ type Facts struct {
 	Peers     []cluster.Peer
 	Plugin    string // the error if no plugin responds
 
-	// composeVersions has the version of Compose that created each network, by name.
-	composeVersions map[string]string
+	// engineNetworks has all of Docker's networks, whatever their driver.
+	engineNetworks []engine.Network
 
 	// enginePorts has the ports that the engine publishes for the receiver, if that is in a tenant's network.
 	enginePorts []engine.Port

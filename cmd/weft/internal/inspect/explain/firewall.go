@@ -80,7 +80,7 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 	}
 	switch {
 	case by != "" && slices.Contains([]string{"confined_nat", "confined_input", "stateless", "resolve"}, chain):
-		return egressRefused(by)
+		return w.egressRefused()
 	case chain == "asked_by" || chain == "reverse_path": // their only drop is the reverse path check of mode routed
 		return w.routedDropCause()
 	case slices.Contains(policyChains, chain):
@@ -94,7 +94,7 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 		return cause{Policy, name, fmt.Sprintf("the policy of network %s does not allow it", name), w.policyTestCommand()}
 	case s.Chain == "to_bridge" && from.Network == to.Network:
 		return cause{ContainersApart, to.NetworkName, fmt.Sprintf("network %s keeps its containers apart (enable_icc=false)", to.NetworkName),
-			"publish the port, or create the network without that option"}
+			"publish the port; or " + w.changeAdvice(to, iccFlag)}
 	case s.Chain == "to_bridge" && from.Network != "":
 		return cause{NetworksApart, to.NetworkName, fmt.Sprintf("weft keeps networks %s and %s apart", from.NetworkName, to.NetworkName),
 			w.connectCommand() + "; or publish the port with -p"}
@@ -108,12 +108,11 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 			fmt.Sprintf("network %s leaves only through a container, and this host is closed to it", from.NetworkName),
 			w.connectCommand()}
 	case s.Chain == "to_ports_only" || s.Chain == "ports_only_sockets":
-		name := to.NetworkName
+		e := to
 		if s.Back {
-			name = from.NetworkName
+			e = from
 		}
-		return cause{NoHostAccess, name, fmt.Sprintf("network %s has no host access", name),
-			w.networkAdvice(name, "create the network with -o host_access=true")}
+		return cause{NoHostAccess, e.NetworkName, fmt.Sprintf("network %s has no host access", e.NetworkName), w.changeAdvice(e, hostAccessFlag)}
 	case s.Chain == "guard":
 		return cause{Filtered, "weft", "weft switched forwarding on, and forwards only for containers", w.guardRemedy()}
 	}

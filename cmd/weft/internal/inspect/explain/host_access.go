@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/driver/record"
 )
 
 // checkHostAccess explains a failed probe between this host and a LAN network without host access.
@@ -15,7 +16,7 @@ func (w *pathCheck) checkHostAccess() {
 	}
 	e, _ := s.endpoint()
 	why := fmt.Sprintf("Linux passes no traffic between %s and the containers' interfaces on it, and network %s has no host access", parent, e.NetworkName)
-	do := w.networkAdvice(e.NetworkName, "create the network with -o host_access=true")
+	do := w.changeAdvice(e, hostAccessFlag)
 	if router := w.routerBetween(); router.IsValid() {
 		if w.stoppedAtReceiver() || w.delivered() {
 			return // the router has passed it, so a later check decides
@@ -25,7 +26,7 @@ func (w *pathCheck) checkHostAccess() {
 		if port, _, ok := w.published(func(_, own uint16) bool { return own == w.Port }); ok {
 			advice += fmt.Sprintf("; or use the published port, host:%d%s", port, w.suffix())
 		}
-		do = advice + "; or, to bypass the router's rules, " + do
+		do = advice + "; or, to bypass the router's rules: " + do
 	}
 	w.block("host", cause{NoHostAccess, e.NetworkName, why, do})
 }
@@ -64,5 +65,9 @@ func (w *pathCheck) lacksHostAccess() (s Side, parent string, apart bool) {
 	}
 	e, _ := s.endpoint()
 	n, known := w.network(e.Network)
+	if driver := w.engineNetwork(e).Driver; driver == record.ModeMacvlan || driver == record.ModeIPvlan {
+		// Docker's own drivers have no host access. A route through another link may be the user's shim.
+		return s, out.Name, ok && w.From.Kind == ThisHost && w.Host.Route.Link == out.Index
+	}
 	return s, out.Name, ok && known && in.Kind != "veth" && w.isRouted() && n.Options["host_access"] != "true"
 }

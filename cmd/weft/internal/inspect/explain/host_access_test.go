@@ -26,7 +26,7 @@ func TestRouterIsNamedBeforeHostAccess(t *testing.T) {
 		"no-host-access blue: allow it on the router 192.0.2.1; or use the published port, host:8554; or": func(f *Facts) { f.From = host },
 
 		"no-host-access blue: allow it on the router 10.1.0.1; or, to bypass": func(f *Facts) { f.To = host },
-		"no-host-access blue: create the network": func(f *Facts) {
+		"no-host-access blue: weft network update blue -o host_access=true": func(f *Facts) {
 			f.To = host
 			f.Back.Via = netip.Addr{}
 		},
@@ -82,8 +82,8 @@ func TestGuardRemedyOpensOneLANContainer(t *testing.T) {
 
 func TestAsymmetricPathAdvisesAnAddressThatExists(t *testing.T) {
 	for want, onParent := range map[string][]netip.Prefix{
-		"default route; or create the network with -o host_address=": nil,
-		"use this host's address 10.1.0.9":                           {netip.MustParsePrefix("10.1.0.9/24")},
+		"use that: weft network update blue -o host_address=": nil,
+		"use this host's address 10.1.0.9":                    {netip.MustParsePrefix("10.1.0.9/24")},
 	} {
 		f := vlanFacts("true")
 		f.To = Side{Kind: ThisHost, Name: "host", Addr: far}

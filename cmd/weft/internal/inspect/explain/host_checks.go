@@ -112,7 +112,7 @@ func (w *pathCheck) checkIsolation() {
 	e, _ := w.To.endpoint()
 	if ok && ok2 && a.Master != 0 && a.Master == b.Master && a.Isolated && b.Isolated {
 		w.block("host", cause{ContainersApart, e.NetworkName, fmt.Sprintf("network %s keeps its containers apart (enable_icc=false)", e.NetworkName),
-			"publish the port, or create the network without that option"})
+			"publish the port; or " + w.changeAdvice(e, iccFlag)})
 		return
 	}
 	w.checkHostAccess()

@@ -34,7 +34,7 @@ func (c *collector) detectMACFilter(ctx context.Context, networks []engine.Netwo
 	c.macFilter = &cause{
 		health.MACFiltered, path.Link,
 		fmt.Sprintf("a switch or hypervisor filters MAC addresses: the gateway %s answers this host on %s, but not %s", path.Gateway, path.Link, local.Name),
-		c.networkAdvice(e.NetworkName, macfilter.Remedy(networks[i], path)),
+		c.networkAdvice(e, macfilter.Remedy(networks[i], path)),
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
@@ -97,8 +98,8 @@ func checkRemoteName(ctx context.Context, src Sources, q Question, a Answer) Ans
 	do := fmt.Sprintf("run %s with --add-host %s:%s", l.sender.Name, l.name, a.ToAddress)
 	if servers := l.weftServers(); len(servers) > 0 {
 		do = fmt.Sprintf("run %s with --dns %s", l.sender.Name, servers[0])
-	} else if slices.ContainsFunc(l.networks, func(n status.Network) bool { return n.Mode == record.ModeOverlay }) {
-		do += "; or create the network with -o dns=true, and set --dns to its gateway (Compose: `driver_opts: {dns: \"true\"}`, and dns)"
+	} else if i := slices.IndexFunc(l.networks, func(n status.Network) bool { return n.Mode == record.ModeOverlay }); i >= 0 {
+		do += "; or set --dns (Compose: dns) to the network's gateway, and on each host: " + netchange.AdviceFor(src.Engine, l.networks[i], "-o dns=true")
 	}
 	return a.stoppedBy(cause{NameUnknown, l.name, why, do})
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/slaac"
@@ -91,7 +92,7 @@ func (w *pathCheck) checkSLAAC() {
 	assigned := endpointAddr(e, !slaac.IsPlaceholder(e.IPv6))
 	do := fmt.Sprintf("use the address that %s has from Docker, %s", s.Name, assigned)
 	if n, _ := w.network(e.Network); n.Options["host_access"] != "true" {
-		do = w.networkAdvice(e.NetworkName, "create the network with -o host_access=true") + "; then " + do
+		do += ", which needs host access: " + w.changeAdvice(e, hostAccessFlag)
 	}
 	w.block("host", cause{NoHostAccess, e.NetworkName,
 		fmt.Sprintf("%s has given itself %s, as by SLAAC, and host access covers only the addresses that Docker assigns", s.Name, s.Addr), do})
@@ -137,11 +138,12 @@ func (f *Facts) adviseThreadRoutes(a *Answer) {
 func (w *pathCheck) ipv6Advice(s Side) string {
 	i := slices.IndexFunc(s.Endpoints, w.onHostLAN)
 	if i < 0 {
-		return w.networkAdvice(s.Endpoints[0].NetworkName, "create network "+networkNames(s)+" with --ipv6, or use an IPv4 address")
+		return "use an IPv4 address; or " + w.changeAdvice(s.Endpoints[0], netchange.IPv6)
 	}
-	name := s.Endpoints[i].NetworkName
-	if w.composeVersions[name] != "" {
-		return w.networkAdvice(name, fmt.Sprintf("create network %s with --ipv6 and, beside its IPv4 subnet, --subnet %s", name, slaac.SubnetFor(name)))
+	e := s.Endpoints[i]
+	if w.engineNetwork(e).Labels.ComposeVersion != "" {
+		subnet := slaac.SubnetFor(e.NetworkName)
+		return w.networkAdvice(e, fmt.Sprintf("create network %s with --ipv6 and, beside its IPv4 subnet, --subnet %s", e.NetworkName, subnet))
 	}
-	return fmt.Sprintf("create network %s again, as in weft network create %[1]s --lan --ipv6, or use an IPv4 address", name)
+	return "use an IPv4 address; or " + w.changeAdvice(e, netchange.IPv6)
 }

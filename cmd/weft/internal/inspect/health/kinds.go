@@ -470,8 +470,9 @@ var kinds = map[Code]Kind{
 	},
 	FirewallBypassed: {
 		Severity: Warning, Title: "Docker leaves the firewall alone, but weft's published ports bypass it",
-		Follows: "anyone who can reach this host can reach these ports, while the firewall decides about Docker's own ports",
-		Do:      "create the network again with -o host_firewall=true; weft set HOST_FIREWALL=true does that for all new networks",
+		Follows: "anyone who can reach this host can reach these ports, while the firewall decides about Docker's own ports; " +
+			"weft set HOST_FIREWALL=true prevents that on new networks",
+		Do: "weft network update NETWORK -o host_firewall=true",
 	},
 	FirewallOpen: {
 		Severity: Warning, Title: "a network leaves its ports to the host's firewall, which forwards by default",
@@ -625,7 +626,7 @@ var kinds = map[Code]Kind{
 	PortsUnknown: {
 		Severity: Warning, Title: "a program reads a container's ports from Docker, which does not know them",
 		Follows: "Traefik answers 404, or Prometheus loses the target: Docker takes neither -p nor EXPOSE from a network plugin",
-		Do:      "tell the program the port, or create the network with -o egress=engine",
+		Do:      "tell the program the port; or weft network update NETWORK -o egress=engine",
 	},
 	AddressUnpinned: {
 		Severity: Warning, Title: "containers can lose their LAN addresses",

@@ -54,8 +54,8 @@ func (rs Readers) Needs(c engine.Container) (list []Need) {
 			cure := fmt.Sprintf("recreate %s with the label %s", c.Name, strings.Join(traefikPortLabels(c, ports[0]), " and "))
 			list = append(list, Need{"Traefik in " + r.Name, cure})
 		case r.scrapes(c):
-			cure := "have Prometheus take the port from a label: docs/moving.md; or create the networks of " + c.Name +
-				" with egress=engine, with which outside traffic bypasses policies"
+			cure := "have Prometheus take the port from a label: docs/moving.md; or, if outside traffic may bypass policies, " +
+				"for each network of " + c.Name + ": weft network update NETWORK -o egress=engine"
 			list = append(list, Need{"Prometheus in " + r.Name, cure})
 		}
 	}

@@ -1,0 +1,87 @@
+// Package netchange words the advice to change an option of an existing network.
+package netchange
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// IPv6 is the flag that gives a network IPv6.
+const IPv6 = "--ipv6"
+
+// plainValue matches the values that need no quotes. It lacks the comma, which ends a flag in a sentence.
+var plainValue = regexp.MustCompile(`^[\w.:/-]+$`)
+
+// Option returns the flag that sets a driver option, quoted for a shell.
+func Option(key, value string) string {
+	return "-o " + quote(key) + "=" + quote(value)
+}
+
+func quote(word string) string {
+	if plainValue.MatchString(word) {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// Advice returns the command that gives a network one flag. If there is none, it says to create the network again, or
+// what to write in its Compose file. Put it last in a message, so that the command ends with the line.
+//
+// n is from the engine's snapshot, whose names need no quotes. own is its status, or zero unless weft is its driver.
+func Advice(n engine.Network, own status.Network, flag string) string {
+	replaceable := n.Labels.ComposeProject == "" && n.Labels.ComposeVersion == "" && n.Scope != "swarm" && n.IPAM.Options["server"] == ""
+	switch {
+	case replaceable && canUpdate(own, flag):
+		return "weft network update " + n.Name + " " + flag + pluginFlag(n.Driver)
+	case replaceable && canMigrate(n, flag):
+		return "weft migrate --network " + n.Name + " " + flag
+	}
+	return compose.NetworkAdvice("create network "+n.Name+" again with "+flag, n.Labels.ComposeVersion)
+}
+
+// AdviceFor is [Advice] for a network of weft's. e is nil if Docker does not respond.
+func AdviceFor(e *engine.Engine, own status.Network, flag string) string {
+	if e != nil {
+		for _, n := range e.Networks {
+			if n.ID == own.ID {
+				return Advice(n, own, flag)
+			}
+		}
+	}
+	return Advice(engine.Network{Name: terminal.Short(own.ID)}, own, flag)
+}
+
+func canUpdate(n status.Network, flag string) bool {
+	if n.ID == "" || n.Warning != "" || len(n.Misreads) > 0 {
+		return false
+	}
+	key, _, _ := strings.Cut(strings.TrimPrefix(flag, "-o "), "=")
+	fixed := []string{"parent", plugin.OptionEnableIPv4}
+	switch n.Mode {
+	case record.ModeOverlay:
+		fixed = append(fixed, IPv6, "mtu", plugin.OptionMTU, record.OptionEncrypted)
+	case record.ModeRouted:
+		fixed = append(fixed, IPv6)
+	}
+	return !slices.Contains(fixed, key)
+}
+
+func canMigrate(n engine.Network, flag string) bool {
+	movable := slices.Contains([]string{record.ModeBridge, record.ModeMacvlan, record.ModeIPvlan}, n.Driver)
+	return movable && flag != IPv6 && n.Name != "bridge" && n.Name != "docker_gwbridge"
+}
+
+func pluginFlag(driver string) string {
+	if slices.Contains([]string{"", "weft", "weft:latest"}, driver) {
+		return ""
+	}
+	return " --plugin " + quote(driver)
+}
