@@ -43,7 +43,7 @@ func (d Host) overview(width int) string {
 	return b.String()
 }
 
-// problems lists the findings. Consecutive ones with the same remedy share it.
+// problems lists the findings, then the problems that have no code. Consecutive findings with the same remedy share it.
 func (d Host) problems() string {
 	var b strings.Builder
 	findings := d.Findings()
@@ -62,6 +62,11 @@ func (d Host) problems() string {
 	for _, n := range d.Networks {
 		if len(n.EmptyGroups) > 0 {
 			fmt.Fprintf(&b, "NOTE: network %s: %s\n", Title(n), policy.Unused(n.EmptyGroups))
+		}
+	}
+	for _, p := range d.Pools {
+		if p.PreviousOnly {
+			fmt.Fprintf(&b, "WARNING: pool %s: no new addresses until another host with this network answers\n", PoolName(p.Pool, p.Tenant()))
 		}
 	}
 	if slices.ContainsFunc(d.Endpoints, func(e status.Endpoint) bool { return len(e.LeftOut) > 0 }) {

@@ -171,6 +171,21 @@ func TestPoolTableOmitsClusterCountWithoutEtcd(t *testing.T) {
 	}
 }
 
+func TestOverviewBeginsWithProblemsThatHaveNoCode(t *testing.T) {
+	h := example()
+	h.Networks[0].EmptyGroups = []string{"wbe"}
+	h.Endpoints[0].LeftOut = []string{"a route"}
+	problems, tables, _ := strings.Cut(h.text(Form{Width: 80}), "weft 1.0: serving")
+	for _, want := range []string{"wbe", "are ignored", "pool 10.46.0.0/16: no new addresses"} {
+		if !strings.Contains(problems, want) {
+			t.Errorf("no %q in\n%s", want, problems)
+		}
+	}
+	if !strings.Contains(tables, "\ncdababababab  abababababab  10.1.0.2") {
+		t.Errorf("IDs do not stand for the unknown names:\n%s", tables)
+	}
+}
+
 func TestWideFormatHasAllColumnsOnOneLine(t *testing.T) {
 	h := example()
 	h.SetNames(map[string]string{h.Networks[0].ID: "blue"}, map[string]string{h.Endpoints[0].ID: "web"})

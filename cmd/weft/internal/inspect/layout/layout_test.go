@@ -34,6 +34,19 @@ note
 	}
 }
 
+func TestTableKeepsLongerPortUnderItsHeading(t *testing.T) {
+	rows := [][]string{{"ADDRESSES", "PORTS"}, {"10.0.0.2, fd00::2", "-"}, {"10.0.0.3, fd00::3", "25->25, 127.0.0.1:80->80"}}
+	const want = `ADDRESSES  PORTS
+10.0.0.2   -
+fd00::2
+10.0.0.3   25->25
+fd00::3    127.0.0.1:80->80
+`
+	if diff := cmp.Diff(want, Table(rows, 30)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
 func TestTableKeepsEveryWordAtEveryWidth(t *testing.T) {
 	words := func(text string) []string {
 		return slices.Sorted(strings.FieldsSeq(strings.ReplaceAll(text, ",", "")))

@@ -89,10 +89,25 @@ func measure(rows [][]string) [][]cellSize {
 				word, _, _ := strings.Cut(item, " ")
 				size[firstWord], size[firstItem] = length(word), length(item)
 			}
+			if i == len(row)-1 {
+				size[firstItem] = max(size[firstItem], widestUsualWord(cell))
+			}
 			columns[i] = append(columns[i], size)
 		}
 	}
 	return columns
+}
+
+// widestUsualWord returns the room that a cell needs in the last column, whose further items cannot extend to the
+// right. A port at an IPv6 address does not count, because it would take most of the table.
+func widestUsualWord(cell string) (width int) {
+	const limit = len("192.168.100.100:10000->10000/udp")
+	for word := range strings.FieldsSeq(cell) {
+		if n := length(strings.TrimSuffix(word, ",")); n <= limit {
+			width = max(width, n)
+		}
+	}
+	return width
 }
 
 // widest returns the width that each column needs for a part of its cells.
