@@ -3,14 +3,12 @@
 package e2e
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/e2e/internal/parity"
-	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 func TestPsAndPageShowNamesAndPorts(t *testing.T) {
@@ -35,16 +33,5 @@ func TestPsAndPageShowNamesAndPorts(t *testing.T) {
 	}
 	says(w, "ps -a --json", `"name": "idle"`)
 
-	waittest.For(t, "the page has names and ports", func() error {
-		data, err := harness.Output(e.InNet("busybox", "wget", "-Y", "off", "-qO-", "http://127.0.0.1:9793/data"))
-		if err != nil {
-			return err
-		}
-		for _, want := range []string{`"name":"shop"`, `"name":"web"`, "8080→80", "8081→80", "out through Docker"} {
-			if !strings.Contains(data, want) {
-				return fmt.Errorf("no %s in %s", want, data)
-			}
-		}
-		return nil
-	})
+	awaitPageData(t, e, `"name":"shop"`, `"name":"web"`, "8080→80", "8081→80", "out through Docker")
 }

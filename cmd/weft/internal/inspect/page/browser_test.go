@@ -23,6 +23,15 @@ func (b *browser) open(c Config, fragment string) {
 	}
 }
 
+// showPicture switches to the picture if the page has opened as a table.
+func (b *browser) showPicture() {
+	b.t.Helper()
+	if b.text("#view") == "Picture" {
+		b.click("#view")
+	}
+	b.eval("new Promise(f => requestAnimationFrame(() => requestAnimationFrame(f)))")
+}
+
 // tap clicks on a node of the topology graph.
 func (b *browser) tap(name string) {
 	b.t.Helper()
@@ -66,7 +75,7 @@ func (b *browser) has(selector string, want ...string) {
 func TestPageWorksInChromium(t *testing.T) {
 	b := browse(t)
 	for name, use := range map[string]func(*browser){
-		"use": use, "markup": useMarkup, "token": useToken, "big": useBig,
+		"use": use, "markup": useMarkup, "token": useToken, "big": useBig, "sizes": useSizes,
 	} {
 		t.Run(name, func(t *testing.T) {
 			b.t, b.consoleErrors = t, nil
@@ -83,12 +92,13 @@ func TestPageWorksInChromium(t *testing.T) {
 func use(b *browser) {
 	b.resize(1600, 900)
 	b.open(shop().config(), "")
+	b.showPicture()
 	b.shot("wide")
 	b.fills()
 	b.has("#summary", "3 hosts", "17 endpoints", "Mbit/s")
 	b.has("#panel", "4 problems", "metrics: drops packets", "host gamma")
 	b.has("#panel", "weft install --docker-socket")
-	b.tap("a1b2c3d40002 · macvlan\n192.168.1.0/24\nout through 192.168.1.1")
+	b.tap("macvlan\n192.168.1.0/24\nout through 192.168.1.1")
 	b.has("#panel", "macvlan network")
 	b.tap("web\n10.44.0.2\n8080→80")
 	b.has("#panel", "endpoint\n\nweb\nok", "10.44.0.2/16", "0.0.0.0:8080->80/tcp", "kbit/s")
@@ -116,7 +126,7 @@ func use(b *browser) {
 	b.resize(1600, 900)
 	b.click("#view")
 	b.click("th:last-child button")
-	b.has("tbody tr", "alpha")
+	b.has("tbody tr", "metrics", "alpha", "drops/s")
 	b.shot("table")
 	b.click("#view")
 	b.resize(800, 600)
@@ -145,6 +155,7 @@ func useMarkup(b *browser) {
 	b.open(hostile().config(), "")
 	const seen = "<img src=x onerror=alert(1)>"
 	b.has("#panel", seen)
+	b.showPicture()
 	b.tap("<img src=x")
 	b.has("#panel", seen)
 	b.click("#view")
@@ -225,6 +236,7 @@ const drawing = layout({hosts: [{id: 'h'}], networks: [{id: 'n', host: 'h'}], en
 		b.t.Errorf("13 endpoints, their network and host are %s nodes", n)
 	}
 	b.has("#summary", "10 hosts", "500 endpoints")
+	b.showPicture()
 	b.shot("big")
 	b.fills()
 	const frames = 30

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/slaac"
 )
 
 func TestTopologyHasDockersNamesAndPorts(t *testing.T) {
@@ -27,6 +28,26 @@ func TestTopologyHasDockersNamesAndPorts(t *testing.T) {
 	}
 	if s.Networks[0].Name != "" || s.Endpoints[0].Container != "" {
 		t.Error("the shared status was modified")
+	}
+}
+
+func TestNetworksWithoutNamesAreCalledByModeAndSubnet(t *testing.T) {
+	s := shop()
+	s.Networks[2].Subnets = nil
+	p := draw("alpha", s.Host, s.reports, s.docker)
+	for i, want := range []string{"overlay 10.44.0.0/16", "bridge 172.20.0.0/24", "macvlan on eth0", "overlay 10.44.0.0/16"} {
+		if got := p.Networks[i].Name; got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestPlaceholderIsNotListedAsAddress(t *testing.T) {
+	s := newSite()
+	s.network("macvlan", "192.168.1.0/24", 0, "web")
+	s.Endpoints[0].Addrs = append(s.Endpoints[0].Addrs, slaac.SubnetFor("lan"))
+	if got := fmt.Sprint(draw("alpha", s.Host, nil, s.docker).Endpoints[0].Addresses); got != "[192.168.1.2]" {
+		t.Errorf("the addresses are %s", got)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/slaac"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -80,6 +81,7 @@ type Endpoint struct {
 	Addresses []netip.Addr `json:"addresses"`
 	MAC       string       `json:"mac"`
 	Ports     []string     `json:"ports,omitempty"` // the published ports, without addresses
+	Leases    []Lease      `json:"leases,omitempty"`
 }
 
 // Finding is a problem, with the IDs of the items that it is about.
@@ -113,6 +115,8 @@ type pictureBuilder struct {
 	overlays    map[uint32]status.Network        // this host's overlay networks, by VNI
 	vnis        map[string]uint32                // their VNIs, by network ID
 	containers  map[string]listing.Summary       // what Docker says of local containers, by endpoint ID
+	links       map[string]string                // the interfaces of this host's networks, by network ID
+	leases      leaseIndex
 	peers       map[string]*remote
 }
 
@@ -123,6 +127,8 @@ func draw(name string, h hoststatus.Host, reports []cluster.Report, docker listi
 	p.remoteNames = map[hoststatus.TenantAddr]string{}
 	p.overlays = map[uint32]status.Network{}
 	p.vnis = map[string]uint32{}
+	p.links = map[string]string{}
+	p.leases = indexLeases(h.Pools)
 	p.containers = containersByEndpoint(docker)
 	p.Version, p.Phase = h.Version, h.Phase
 	p.Networks, p.Endpoints, p.Findings = []*Network{}, []*Endpoint{}, []Finding{}
@@ -187,11 +193,13 @@ func (p *pictureBuilder) network(n status.Network, h hoststatus.Host) {
 			}
 		}
 	}
-	v.Name = text(hoststatus.Title(n))
+	p.links[n.ID] = n.Link
+	v.Name = text(networkName(n, h.Networks))
 	v.Subnets = text(hoststatus.PoolName(strings.Join(pools, ", "), n.Tenant()))
 	v.Egress = text(egressLabel(n, h.Endpoints))
 	switch {
 	case n.VNI != 0:
+		n.Name = v.Name
 		p.overlays[n.VNI] = n
 		p.vnis[n.ID] = n.VNI
 		v.Wire = wire(n.VNI)
@@ -219,14 +227,19 @@ func (p *pictureBuilder) endpoint(e status.Endpoint) {
 	v := &Endpoint{Item: Item{ID: e.ID, State: OK}, Host: here, Network: "network " + e.Network, MAC: e.MAC.String(), Addresses: []netip.Addr{}}
 	v.Name = text(e.Container)
 	v.vni = p.vnis[e.Network]
+	v.Leases = p.leases.of(e, p.links[e.Network])
 	if e.State == "left" {
 		v.State, v.Why = Stopped, []string{"the container stopped"}
 	}
 	for _, a := range e.Addrs {
-		v.Addresses = append(v.Addresses, a.Addr())
 		v.Name = cmp.Or(v.Name, text(p.names.Name(e, a.Addr())))
-		v.fact("address", a.String())
 		p.mention(&v.Item, a.Addr().String())
+		if slaac.IsPlaceholder(a.Addr()) {
+			v.fact("placeholder", a.String())
+			continue
+		}
+		v.Addresses = append(v.Addresses, a.Addr())
+		v.fact("address", a.String())
 	}
 	v.fact("MAC address", v.MAC)
 	v.addPorts(e.Ports, p.containers[e.ID].Ports)

@@ -1,9 +1,10 @@
 // The picture, on a canvas.
 import cytoscape from '/cytoscape.mjs';
 import {layout, shape, size} from '/layout.js';
-import {bits, clip, clipMiddle} from '/text.js';
+import {bits, clip, clipMiddle, leaseTime} from '/text.js';
 
 const marks = {ok: '', stopped: '', unreachable: '', drifted: '! ', conflict: '× '};
+const fontSize = 11, leastFontSize = 10; // of labels, in pixels
 
 export class Graph {
   constructor(container, select) {
@@ -16,17 +17,25 @@ export class Graph {
     // The whole picture stays in view until somebody chooses another part.
     this.cy.on('dragpan scrollzoom pinchzoom', () => { this.moved = true; });
     this.cy.on('zoom', () => this.names());
-    new ResizeObserver(() => {
-      this.cy.resize();
-      if (this.last) this.draw(...this.last); // another form may suit the window now
-      if (!this.moved) this.fit();
-    }).observe(container);
+    new ResizeObserver(() => this.resize()).observe(container);
     this.open = new Set(); // networks with all their endpoints, or true
     this.dropped = new Set();
     this.drawn = new Map(); // elements as text, by ID
   }
 
   theme() { this.cy.style(style()); }
+
+  resize() {
+    this.cy.resize();
+    if (this.last) this.draw(...this.last); // another form may suit the window now
+    if (!this.moved) this.fit();
+  }
+
+  // legible reports whether the picture shows every endpoint, with a label that is large enough to read.
+  legible() {
+    this.resize(); // the observer has not seen yet what this frame changed
+    return this.cy.nodes('.more').empty() && fontSize * this.cy.zoom() >= leastFontSize;
+  }
 
   // draw makes the picture that of a moment. Only a new structure moves nodes.
   draw(moment, selected, found) {
@@ -40,7 +49,7 @@ export class Graph {
     const dense = drawing.nodes.length > 200 && 'dense';
     const elements = [];
     for (const n of drawing.nodes) {
-      const data = {id: n.id, parent: n.parent, label: label(n), members: n.members?.length ?? 0};
+      const data = {id: n.id, parent: n.parent, label: label(n, moment.at), members: n.members?.length ?? 0};
       const faded = found && !(n.members ?? [n]).some(m => found.has(m.id)) && n.kind !== 'host' && n.kind !== 'wire';
       const classes = [n.kind, n.state, n.down < 0 && 'up', faded && 'faded', n.id === selected && 'selected', dense];
       elements.push({group: 'nodes', data, classes: classes.filter(Boolean), position: {x: n.x, y: n.y}});
@@ -164,16 +173,19 @@ function ports(list) {
   return all.length <= 19 || list.length === 1 ? clip(all, 19) : `${clip(list[0], 15)} +${list.length - 1}`;
 }
 
-function label(n) {
+function label(n, at) {
   switch (n.kind) {
     case 'more': return marks[n.state] + `${n.members.length} endpoints`;
     case 'network': {
       const {mode, subnets, egress} = n.item;
-      return marks[n.state] + lines(`${clipMiddle(n.name, 20)} · ${mode}`, clip(subnets, 30), clip(egress ?? '', 30));
+      const unnamed = n.name.startsWith(mode + ' '); // its name has the subnet, which is on the next line
+      const title = unnamed ? clip(n.name.replace(' ' + subnets.split(',')[0], ''), 30) : `${clipMiddle(n.name, 20)} · ${mode}`;
+      return marks[n.state] + lines(title, clip(subnets, 30), clip(egress ?? '', 30));
     }
     case 'endpoint': {
       const address = n.item.addresses[0] ?? n.item.mac;
-      return marks[n.state] + lines(clipMiddle(n.name, 19), clip(address, 21), ports(n.item.ports ?? []));
+      const lease = n.item.leases && 'lease: ' + leaseTime(n.item.leases[0], at);
+      return marks[n.state] + lines(clipMiddle(n.name, 19), clip(address, 21), ports(n.item.ports ?? []) || lease);
     }
   }
   const address = n.item?.facts.find(f => f[0] === 'address')?.[1];
@@ -183,7 +195,7 @@ function label(n) {
 // style has the colors of the page's own style sheet.
 function style() {
   const css = getComputedStyle(document.documentElement), c = name => css.getPropertyValue('--' + name).trim();
-  const font = {'font-family': 'system-ui, "DejaVu Sans", sans-serif', 'font-size': 11, color: c('text')};
+  const font = {'font-family': 'system-ui, "DejaVu Sans", sans-serif', 'font-size': fontSize, color: c('text')};
   const state = (name, shape, line) => ({
     selector: 'node.' + name, style: {'border-color': c(name), 'background-color': c('fill-' + name), shape, 'border-style': line, 'border-width': 2},
   });

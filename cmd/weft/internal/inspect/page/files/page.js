@@ -9,9 +9,10 @@ const $ = id => document.getElementById(id);
 const moments = [];
 let shown = -1; // the moment that is shown; -1 is the last one
 let selected = '', panel = '';
+let viewChosen = false;
 
 const graph = new Graph($('graph'), select);
-const table = new Table($('list').querySelector('table'), select);
+const tables = [...$('list').children].map(table => new Table(table, select));
 
 // ---- data
 
@@ -83,10 +84,20 @@ function draw() {
     total && bits(total.received + total.sent),
   ].filter(Boolean).join(' · ');
   $('matches').textContent = found ? found.hits : '';
-  if ($('list').hidden) graph.draw(m, selected, found?.items);
-  else table.draw(m, selected, found?.items);
   describe(m);
   timeline(m);
+  if ($('list').hidden) graph.draw(m, selected, found?.items);
+  else for (const table of tables) table.draw(m, selected, found?.items);
+  if (!viewChosen && picture.endpoints.length) chooseView(!graph.legible());
+}
+
+function chooseView(asTable) {
+  viewChosen = true;
+  $('list').hidden = !asTable;
+  $('picture').hidden = asTable;
+  $('all').hidden = asTable;
+  $('view').textContent = asTable ? 'Picture' : 'Table';
+  draw();
 }
 
 // describe renews the panel, but not under the hands of whoever uses it.
@@ -111,8 +122,11 @@ function select(id, act) {
   }
   selected = id;
   panel = '';
+  $('panel').classList.toggle('details', id !== '');
   draw();
-  if (act && id && $('list').hidden) graph.show(id);
+  if (!act || !id) return;
+  if ($('list').hidden) graph.show(id);
+  else $('list').querySelector('[aria-selected=true]')?.scrollIntoView({block: 'nearest'});
 }
 
 // search returns the items that match what is typed, and those that lead to them.
@@ -169,13 +183,7 @@ $('search').addEventListener('keydown', e => {
   const m = moments.at(shown), first = e.key === 'Enter' && m && search(m.picture)?.items.values().next().value;
   if (first) select(first, true);
 });
-$('view').addEventListener('click', () => {
-  const asTable = $('list').hidden;
-  $('list').hidden = !asTable;
-  $('picture').hidden = asTable;
-  $('view').textContent = asTable ? 'Picture' : 'Table';
-  draw();
-});
+$('view').addEventListener('click', () => chooseView($('list').hidden));
 $('all').addEventListener('click', () => {
   graph.open = graph.open === true ? new Set() : true;
   $('all').setAttribute('aria-pressed', graph.open === true);

@@ -1,35 +1,32 @@
 // What is known of one part of the picture, or all that is wrong.
-import {bits, clip, count, node} from '/text.js';
+import {bits, clip, count, leaseTime, name, node} from '/text.js';
 
 // summary lists the findings, and who drops packets now.
 export function summary(moment, select) {
   const {picture, rates} = moment;
   const drops = picture.endpoints.filter(e => rates.get(e.id)?.dropped > 0);
   const all = picture.findings.length + drops.length;
-  if (!all) {
-    const help = node('p', {class: 'kind', text: 'Select a host, a network or a container for details.'});
-    return [node('h2', {text: 'No problems found'}), help, ...namesHint(picture)];
-  }
+  const none = picture.phase === 'serving' ? 'The plugin reports no problems' : 'Not checked yet';
   const entry = (severity, id, title, ...lines) => node('button', {type: 'button', class: 'finding ' + severity, onclick: () => select(id, true)},
     node('strong', {text: title}), lines.filter(Boolean).map(text => node('span', {text})));
   return [
-    node('h2', {text: count(all, 'problem')}),
+    node('h2', {text: all ? count(all, 'problem') : none}),
     ...drops.slice(0, 20).map(e => entry('error', e.id, `${name(e)}: drops packets`, `${rates.get(e.id).dropped.toFixed(1)} a second`)),
     ...picture.findings.map(f => entry(f.severity, f.items[0], `${about(picture, f)}: ${f.title}`, f.detail, f.do && '→ ' + f.do)),
-    ...namesHint(picture),
-  ];
+    hint("This page does not check the host's firewall, its settings or Docker. For those, run ", 'weft doctor'),
+    hint('Select a host, a network or a container for details.'),
+    picture.noSocket && hint("To show all names and ports, weft needs Docker's socket, which gives it full control of Docker: ", 'weft install --docker-socket'),
+  ].filter(Boolean);
 }
 
-function namesHint(picture) {
-  if (!picture.noSocket) return [];
-  const text = "To show all names, weft needs Docker's socket, which gives it full control of Docker: ";
-  return [node('p', {class: 'kind', text}, node('code', {text: 'weft install --docker-socket'}))];
+const hint = (text, command) => node('p', {class: 'hint', text}, command && node('code', {text: command}));
+
+// about names the endpoint or network of a finding, which itself may know only the ID.
+function about(picture, f) {
+  const item = find(picture, f.items[0]);
+  if (item.mode && f.subject?.startsWith('network ')) return 'network ' + item.name;
+  return f.subject && !f.subject.startsWith('endpoint ') ? f.subject : name(item);
 }
-
-const name = i => i.name || i.addresses?.[0] || i.mac;
-
-// about names the endpoint of a finding, which itself knows only the ID.
-const about = (picture, f) => f.subject && !f.subject.startsWith('endpoint ') ? f.subject : name(find(picture, f.items[0]));
 
 // details describes the item with this ID.
 export function details(moment, id, actions) {
@@ -42,16 +39,18 @@ export function details(moment, id, actions) {
       : item.host ? [item.mode + ' network', picture.endpoints.filter(e => e.network === item.id)]
         : [item.id === 'here' ? 'this host' : 'host', picture.networks.filter(n => n.host === item.id)];
   const host = item.host && find(picture, item.host), network = item.network && find(picture, item.network);
+  const unchecked = item.state === 'ok' && (wire || host && host.id !== 'here');
+  const leases = (item.leases ?? []).map(l => ['lease', `${l.address}, ${leaseTime(l, moment.at)}`]);
   return [
     back(actions),
     node('p', {class: 'kind', text: kind}),
     node('h2', {text: name(item)}), ' ',
-    node('span', {class: 'badge ' + item.state, text: item.state}),
+    !unchecked && node('span', {class: 'badge ' + item.state, text: item.state}),
     ...(item.why ?? []).map(w => node('p', {class: 'why ' + item.state, text: w})),
     ...traffic(moment, item),
     ...explain(picture, item, parts),
     node('h3', {text: 'Facts'}),
-    node('dl', {}, [host && ['host', host.name], network && ['network', network.name], ...tunnel(moment, item), ...item.facts].filter(Boolean)
+    node('dl', {}, [host && ['host', host.name], network && ['network', network.name], ...tunnel(moment, item), ...leases, ...item.facts].filter(Boolean)
       .flatMap(([label, value]) => [node('dt', {text: label}), node('dd', {text: value})])),
     parts.length > 0 && node('h3', {text: count(parts.length, item.host ? 'endpoint' : 'network')}),
     node('ul', {}, parts.slice(0, 200).map(p => node('li', {}, link(p, actions)))),

@@ -1,74 +1,111 @@
-// The same as text: a row for each host, network and endpoint.
-import {bits, node} from '/text.js';
+// The same as text: tables of containers, networks and hosts.
+import {bits, leaseTime, name, node} from '/text.js';
 
-const kinds = ['host', 'network', 'endpoint'];
-const columns = [
-  ['Name', r => r.name], ['Type', r => r.kind], ['State', r => r.item.state], ['Address', r => r.address], ['Network', r => r.network],
-  ['Host', r => r.host], ['Ports', r => r.item.ports?.join(', ')],
-  ['Received', r => r.rate?.received], ['Sent', r => r.rate?.sent], ['Drops/s', r => r.rate?.dropped],
-];
-const figures = 7; // the columns from here on are numbers
-const drops = columns.length - 1;
+// A column has a value for each row, by which it sorts, and may format it. Its title is also its class in the style sheet.
+const state = {title: 'State', value: r => r.item.state === 'ok' ? '' : r.item.state};
+const host = {title: 'Host', value: r => r.host};
+const traffic = {title: 'Traffic', figure: true, value: r => r.rate && r.rate.received + r.rate.sent, format: bits};
+const drops = {title: 'Drops', figure: true, value: r => r.rate?.lost ? r.rate.dropped : undefined, format: n => `${Math.ceil(n)} drops/s`};
+const lease = {
+  title: 'Lease',
+  value: r => r.item.leases?.map(l => l.expires).sort()[0],
+  format: (_, r) => [...new Set(r.item.leases.map(l => leaseTime(l, r.at)))].join('\n'),
+};
+const columns = {
+  endpoints: [
+    {title: 'Container', value: r => name(r.item)}, state, {title: 'Address', value: r => r.item.addresses.join('\n')},
+    {title: 'Ports', value: r => r.item.ports?.join(',\n')}, lease, {title: 'Network', value: r => r.network}, host, traffic, drops,
+  ],
+  networks: [
+    {title: 'Network', value: r => r.item.name}, state, {title: 'Subnet', value: r => r.item.subnets},
+    {title: 'Mode', value: r => [r.item.mode, r.item.wire].filter(Boolean).join(', ')}, host, traffic, drops,
+  ],
+  hosts: [
+    {title: 'Host', value: r => r.item.name}, state, {title: 'Address', value: r => r.item.facts.find(f => f[0] === 'address')?.[1]},
+    traffic, drops,
+  ],
+};
+const order = new Intl.Collator(undefined, {numeric: true}).compare;
+
+function cellText(column, row) {
+  const value = column.value(row);
+  if (value === undefined) return '';
+  return column.format ? column.format(value, row) : value;
+}
+
+const sameContainer = (a, b) => Boolean(a.network && a.name) && a.name === b.name && a.host === b.host && a.network !== b.network;
 
 export class Table {
+  // The table's ID names the list of the picture that it shows.
   constructor(table, select) {
-    this.body = table.tBodies[0];
+    this.table = table;
+    this.columns = columns[table.id];
     this.rows = new Map();
     this.select = select;
-    this.by = 1;
+    this.by = this.columns[0];
     this.up = true;
-    this.heads = columns.map(([name], i) => node('th', {scope: 'col', class: i >= figures && 'figure'}, node('button', {type: 'button', text: name, onclick: () => this.sort(i)})));
-    table.tHead.rows[0].replaceChildren(...this.heads);
+    this.heads = this.columns.map(c => node('th', {scope: 'col', class: c.title}, node('button', {type: 'button', text: c.title, onclick: () => this.sort(c)})));
+    table.createTHead().insertRow().append(...this.heads);
+    this.body = table.createTBody();
   }
 
-  sort(i) {
-    this.up = this.by === i ? !this.up : i < figures;
-    this.by = i;
+  sort(column) {
+    this.up = this.by === column ? !this.up : !column.figure;
+    this.by = column;
     this.draw(...this.last);
   }
 
   draw(moment, selected, found) {
     this.last = [moment, selected, found];
-    const {hosts, networks, endpoints} = moment.picture;
-    const host = new Map(hosts.map(h => [h.id, h.name])), network = new Map(networks.map(n => [n.id, n.name]));
-    const row = (kind, item, rest) => ({kind, item, name: item.name || item.addresses?.[0] || item.mac, rate: moment.rates.get(item.id), ...rest});
-    let list = [
-      ...hosts.map(h => row('host', h, {address: h.facts.find(f => f[0] === 'address')?.[1] ?? ''})),
-      ...networks.map(n => row('network', n, {address: n.subnets, network: n.wire ?? n.mode, host: host.get(n.host)})),
-      ...endpoints.map(e => row('endpoint', e, {address: e.addresses.join(', '), network: network.get(e.network), host: host.get(e.host)})),
-    ];
-    if (found) list = list.filter(r => found.has(r.item.id));
-    const value = columns[this.by][1], order = new Intl.Collator(undefined, {numeric: true}).compare;
-    const compare = this.by >= figures ? (a, b) => (value(a) ?? -1) - (value(b) ?? -1)
-      : this.by === 1 ? (a, b) => kinds.indexOf(a.kind) - kinds.indexOf(b.kind) : (a, b) => order(value(a) ?? '', value(b) ?? '');
-    list.sort((a, b) => this.up ? compare(a, b) : compare(b, a));
-    this.heads.forEach((h, i) => h.setAttribute('aria-sort', i !== this.by ? 'none' : this.up ? 'ascending' : 'descending'));
+    const {picture, rates, at} = moment;
+    const names = new Map([...picture.hosts, ...picture.networks].map(i => [i.id, i.name]));
+    const all = picture[this.table.id].map(item => ({
+      item, at, rate: rates.get(item.id), network: names.get(item.network), host: picture.hosts.length > 1 ? names.get(item.host) : '',
+    }));
+    const list = all.filter(r => !found || found.has(r.item.id)).sort((a, b) => this.compare(a, b));
+    this.table.hidden = !list.length;
+    this.columns.forEach((c, i) => {
+      this.heads[i].hidden = !all.some(r => cellText(c, r));
+      this.heads[i].setAttribute('aria-sort', c !== this.by ? 'none' : this.up ? 'ascending' : 'descending');
+    });
     this.fill(list, selected);
   }
 
-  // fill keeps the rows that stay, and with them the focus.
+  // compare orders rows by the chosen column. Those without a value or a name come last.
+  compare(a, b) {
+    const [x, y] = [a, b].map(this.by.value);
+    const missing = this.by === this.columns[0] ? !a.item.name - !b.item.name : !x - !y;
+    const difference = this.by.figure ? (x ?? 0) - (y ?? 0) : order(x ?? '', y ?? '');
+    return missing || (this.up ? difference : -difference);
+  }
+
+  // fill keeps the rows that stay, and with them the focus. A container's further networks continue its row.
   fill(list, selected) {
     const keep = new Set(list.map(r => r.item.id));
     for (const [id, tr] of this.rows) if (!keep.has(id)) { tr.remove(); this.rows.delete(id); }
-    let next = this.body.firstElementChild;
+    let next = this.body.firstElementChild, previous = {};
     for (const r of list) {
-      let tr = this.rows.get(r.item.id);
-      if (!tr) {
-        tr = node('tr', {}, columns.map((_, i) => node('td', {class: i >= figures && 'figure'})));
-        tr.cells[0].append(node('button', {type: 'button', onclick: () => this.select(r.item.id, true)}));
-        tr.cells[2].append(node('span'));
-        this.rows.set(r.item.id, tr);
-      }
-      columns.forEach(([, value], i) => {
-        const v = value(r), text = v === undefined ? '' : i < figures ? v : i === drops ? (v ? v.toFixed(1) : '0') : bits(v);
-        const place = tr.cells[i].firstElementChild ?? tr.cells[i];
+      const tr = this.rows.get(r.item.id) ?? this.addRow(r.item.id);
+      this.columns.forEach((c, i) => {
+        const text = cellText(c, r), place = tr.cells[i].firstElementChild ?? tr.cells[i];
         if (place.textContent !== text) place.textContent = text;
+        tr.cells[i].hidden = this.heads[i].hidden;
       });
-      tr.cells[2].firstChild.className = 'badge ' + r.item.state;
-      tr.cells[drops].classList.toggle('lost', r.rate?.dropped > 0);
+      tr.cells[1].firstChild.className = 'badge ' + r.item.state;
+      tr.classList.toggle('lost', r.rate?.dropped > 0);
+      tr.classList.toggle('continued', sameContainer(r.item, previous));
       tr.setAttribute('aria-selected', r.item.id === selected);
       if (tr === next) next = next.nextElementSibling;
       else this.body.insertBefore(tr, next);
+      previous = r.item;
     }
+  }
+
+  addRow(id) {
+    const tr = node('tr', {onclick: () => this.select(id, true)}, this.columns.map(c => node('td', {class: c.title})));
+    tr.cells[0].append(node('button', {type: 'button'})); // for the keyboard
+    tr.cells[1].append(node('span'));
+    this.rows.set(id, tr);
+    return tr;
   }
 }

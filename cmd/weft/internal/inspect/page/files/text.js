@@ -26,3 +26,18 @@ export function bits(bytes) {
 }
 
 export const time = at => at.toLocaleTimeString(undefined, {hour12: false});
+
+export const name = item => item.name || item.addresses?.[0] || item.mac;
+
+const minute = 60, hour = 60 * minute, day = 24 * hour;
+
+// leaseTime says how much of a DHCP lease is left at a time.
+export function leaseTime(lease, at) {
+  const left = (new Date(lease.expires) - at) / 1000;
+  if (lease.refused) return 'refused';
+  if (left <= 0) return 'expired';
+  if (left < 2 * hour) return `${Math.ceil(left / minute)} min left`;
+  if (left < 2 * day) return `${Math.round(left / hour)} h left`;
+  if (left < 100 * 365 * day) return `${Math.round(left / day)} days left`;
+  return 'infinite'; // DHCP encodes that as 136 years
+}
