@@ -1,10 +1,13 @@
 package driver
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
+
+	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -21,10 +24,16 @@ type nameServer interface {
 // socketRemedy is the remedy in errors and warnings if the plugin lacks the engine's socket to query container names.
 const socketRemedy = "run weft install --docker-socket"
 
-// admitDNS rejects dns=true if this host cannot serve DNS for the network.
-func (d *Driver) admitDNS(n record.Network) error {
+// admitDNS rejects dns=true if this host cannot serve DNS for the network. modern means Docker 28 or later.
+func (d *Driver) admitDNS(n record.Network, req wire.CreateNetworkRequest, modern bool) error {
 	switch {
 	case !n.Options.DNS:
+	case d.names == nil && d.traits(n).Spans && len(n.Options.Names) == 0:
+		// Docker 28 sends the IPAM no names either, but its request looks like that of 29. The status warns there.
+		ownIPAM := slices.ContainsFunc(slices.Concat(req.IPv4Data, req.IPv6Data), d.isLocalPool)
+		if d.isNewNetwork(req) && (!modern || !ownIPAM) {
+			return errors.New("option dns: without Docker's socket, names need Docker 29 and weft as --ipam-driver; " + socketRemedy)
+		}
 	case d.names == nil:
 		return fmt.Errorf("option %s: only Docker knows the names of containers; %s", n.Options.DNSOption(), socketRemedy)
 	case d.dns != nil && !d.traits(n).Spans: // On an overlay, dns=true also serves other hosts, so a busy DNS port on this host is no error.

@@ -20,7 +20,7 @@ import (
 //     source has aliases, the container's ID and the network's name.
 //
 // weft never infers a name from an address, because containers may swap addresses. It stores a name only for a port in
-// Open vSwitch.
+// Open vSwitch, and on an overlay with dns=true.
 //
 // Upstream: Docker 29.6.0: daemon/libnetwork/network.go, createEndpoint; moby/moby#52870.
 
@@ -165,6 +165,8 @@ func (d *Driver) socketWarningLocked(n *network) (warning, remedy string) {
 	var effect string
 	var querying bool
 	switch {
+	case d.names == nil && n.advertisesNamesLocked():
+		return n.unnamedWarningLocked()
 	case n.rec.Options.DNS:
 		effect, querying = "dns=true finds no containers", n.lacksNamesLocked()
 	case n.rec.Options.RouteWhen == record.RouteHealthy:

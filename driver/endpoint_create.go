@@ -56,6 +56,7 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 	if err := d.applyDHCPSettings(ctx, r.netRec, &r.rec); err != nil {
 		return none, err
 	}
+	d.withdrawFormerName(ctx, r)
 	unlock, err := d.lockForEndpoint(r.n, r.rec)
 	if err != nil {
 		return none, err
@@ -176,7 +177,7 @@ func (d *Driver) completeEndpointLocked(n *network, rec *record.Endpoint, option
 func (d *Driver) createEndpointLocked(ctx context.Context, r endpointRequest) error {
 	n, rec, name := r.n, r.rec, r.name
 	rec.Created = d.now().UTC()
-	if n.rec.Options.OVS() != "" {
+	if n.rec.Options.OVS() != "" || n.advertisesNamesLocked() {
 		rec.Container = name
 	}
 	if n.traits.Spans {

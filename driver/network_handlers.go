@@ -87,7 +87,7 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	if err := join(d.admitEgress(n, modern), d.admitDiscovery(ctx, n), d.probeHostAddresses(ctx, n)); err != nil {
 		return err
 	}
-	if err := join(d.admitDNS(n), d.admitRouteWhen(n)); err != nil {
+	if err := join(d.admitDNS(n, req, modern), d.admitRouteWhen(n)); err != nil {
 		return err
 	}
 	if d.traits(n).Spans {

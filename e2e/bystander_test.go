@@ -142,13 +142,13 @@ func (s *bystanderSite) install(bundle string) {
 func (s *bystanderSite) startExamples() {
 	t := s.t
 	t.Helper()
-	readme := func(with string) string { return harness.CodeBlock(t, "../README.md", with) }
-	s.host.Must(t, readme("--lan"))
+	s.host.Must(t, harness.CodeBlock(t, "../README.md", "--lan"))
 	s.observer.Label("container", s.endpoint("web", "MacAddress"), s.endpoint("web", "IPAddress"))
 	s.observer.Label("host sub-interface", s.host.Eventually(t, `ip -oneline address | grep -oP 'wfs\w+ +inet \K169[0-9.]+(?=/32)'`))
 
-	token, _, _ := strings.Cut(s.host.Must(t, readme("weft cluster token")), "\n")
-	s.peer.Must(t, strings.Replace(readme("weft cluster join"), "TOKEN", token, 1))
+	manual := func(with string) string { return harness.CodeBlock(t, "../docs/clusters.md", with) }
+	token, _, _ := strings.Cut(s.host.Must(t, manual("weft cluster token")), "\n")
+	s.peer.Must(t, strings.Replace(manual("weft cluster join"), "TOKEN", token, 1))
 	s.host.Must(t, "docker run -d --name app --network blue nginx")
 	s.peer.Must(t, "docker run -d --name client --network blue nginx")
 

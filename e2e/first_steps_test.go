@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -66,12 +67,12 @@ func TestGettingStartedCommandsWork(t *testing.T) {
 	r.types("weft set METRICS", r.one)
 	r.wantText(r.one.Net(t, "curl", "-fsS", "--noproxy", "*", "http://localhost:9793"), "<title>")
 
-	r.joinsHosts()
-	listed = r.types("--name app", r.one)
-	r.address = r.one.PlaceOf(t, "app", "blue").IPAddress
-	r.wantText(listed, r.address)
-	r.wantPageOnOverlay(r.two, r.address)
-	r.wantText(r.types("wget", r.two), welcomePage)
+	r.grantsSocketIfNeeded()
+	r.token, _, _ = strings.Cut(r.types("weft cluster token", r.one), "\n")
+	address = r.one.PlaceOf(t, "db", "blue").IPAddress
+	r.wantText(r.types("weft cluster join", r.two), "bytes from "+address)
+	r.wantText(r.types("weft cluster ps", r.two), "db    host1  blue     "+address)
+	r.examinesRemoteName(address)
 
 	r.startsProject()
 	r.types("weft migrate", r.one)
@@ -95,7 +96,6 @@ type pageReader struct {
 	one, two *harness.Engine
 	blocks   []string // the command blocks that have not been run
 	token    string   // the value of the page's TOKEN
-	address  string   // the value of the page's ADDRESS
 }
 
 func newPageReader(t *testing.T, page string) *pageReader {
@@ -119,7 +119,7 @@ func newReaderHosts(t *testing.T, n int) harness.Members {
 		e.Must(t, "plugin", "rm", harness.PluginName) // The engine's prepared data root has it.
 		e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
 		// No registry is reachable, so busybox's web server stands in for nginx.
-		runScript(t, e, `mkdir -p image/bin; cd image; cp /bin/busybox bin/wget; ln bin/wget bin/httpd
+		runScript(t, e, `mkdir -p image/bin; cd image; cp /bin/busybox bin/wget; ln bin/wget bin/httpd; ln bin/wget bin/ping
 			echo '`+welcomePage+`' >index.html
 			tar -c . | docker import - busybox
 			tar -c . | docker import --change 'CMD ["httpd","-f"]' - nginx`)
@@ -164,7 +164,7 @@ func (r *pageReader) wantNoBlockLeft() {
 // types runs the next block on each host, and returns the last one's output. --yes stands for the answer at a terminal.
 func (r *pageReader) types(with string, hosts ...*harness.Engine) (out string) {
 	r.t.Helper()
-	values := strings.NewReplacer("TOKEN", r.token, "ADDRESS", r.address, "weft migrate", "weft migrate --yes")
+	values := strings.NewReplacer("TOKEN", r.token, "weft migrate", "weft migrate --yes")
 	block := values.Replace(r.next(with))
 	for _, e := range hosts {
 		out = runScript(r.t, e, block)
@@ -172,10 +172,35 @@ func (r *pageReader) types(with string, hosts ...*harness.Engine) (out string) {
 	return out
 }
 
-func (r *pageReader) joinsHosts() {
+// grantsSocketIfNeeded does what the page says for Docker before 29, where names are refused without the socket.
+func (r *pageReader) grantsSocketIfNeeded() {
 	r.t.Helper()
-	r.token, _, _ = strings.Cut(r.types("weft cluster token", r.one), "\n")
-	r.types("weft cluster join", r.two)
+	if harness.Suite.Version.Major >= 29 {
+		return
+	}
+	const grant = "weft install --docker-socket"
+	r.wantText(runScript(r.t, r.one, "! weft network create blue --overlay -o dns=true 2>&1"), grant)
+	runScript(r.t, r.one, grant)
+	runScript(r.t, r.two, grant)
+}
+
+// examinesRemoteName runs weft ping and weft explain on the second host, for the first one's db.
+func (r *pageReader) examinesRemoteName(address string) {
+	t := r.t
+	t.Helper()
+	runScript(t, r.two, "docker run -d --name app --network blue --dns 10.168.128.1 nginx")
+	waittest.For(t, "weft ping reaches db on host1", func() error {
+		if out := runScript(t, r.two, "weft ping -c 1 app db 2>&1 || echo failed"); strings.Contains(out, "failed") || !strings.Contains(out, "host1") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	explainSays(t, r.two, "app", "postgres:80", "service names", "--docker-socket")
+	runScript(t, r.two, "docker run -d --name db --network blue nginx")
+	explainSays(t, r.two, "app", "db:80", "db runs on this host and on host1 ("+address+")")
+	r.two.Must(t, "kill", "db")
+	explainSays(t, r.two, "app", "db:80", "app reaches db:80")
+	r.two.Must(t, "rm", "-f", "app", "db")
 }
 
 // startsProject gives the first host `docker compose`, and a project that runs on Docker's own bridge.
@@ -206,14 +231,6 @@ func (r *pageReader) wantPageOnLAN(address string) {
 	r.t.Helper()
 	waittest.For(r.t, "the LAN reaches "+address, func() error {
 		_, err := harness.Output(r.one.LAN.Client.InNet("curl", "-fsS", "--noproxy", "*", "--max-time", "5", "http://"+address))
-		return err
-	})
-}
-
-func (r *pageReader) wantPageOnOverlay(e *harness.Engine, address string) {
-	r.t.Helper()
-	waittest.For(r.t, e.Name+" reaches "+address, func() error {
-		_, err := e.Docker("run", "--rm", "--network", "blue", "busybox", "wget", "-qO-", "http://"+address)
 		return err
 	})
 }

@@ -50,7 +50,11 @@ func (n *network) advertised(e record.Endpoint, queriesTasks bool) cluster.Endpo
 		o.Service, o.Shared, o.Own, o.Affinity = t.Service, e.Service.Shared, n.ownAddress(e), e.Service.Affinity
 		o.Draining = n.draining[e.ID]
 	}
-	o.Names, o.Groups = cluster.NamesOf(n.tasks[e.ID].Names), e.Groups
+	names := n.tasks[e.ID].Names
+	if len(names) == 0 { // Without the engine's socket, only the name from the address request is known.
+		names = []string{e.Container}
+	}
+	o.Names, o.Groups = cluster.NamesOf(names), e.Groups
 	if e.ID == n.rec.Host.ID {
 		o.Groups = []string{cluster.HostGroup}
 	}

@@ -112,6 +112,7 @@ func (c *Cluster) Members(vni uint32) (list []matrix.Member) {
 		}
 		for _, e := range p.Endpoints {
 			m := matrix.Member{Names: e.Names, Groups: e.Groups, Addrs: e.Addrs, Host: p.Name}
+			m.Unreachable = k.Unheard || k.Unreachable > 0 && !k.Guessed
 			if slices.Equal(e.Groups, []string{cluster.HostGroup}) {
 				m.Groups, m.IsHost = nil, true
 			}

@@ -107,6 +107,10 @@ func (p program) explainSources(ctx context.Context, find func() ([]string, erro
 		if aerr == nil {
 			src.Hosts = append(src.Hosts, doc)
 		}
+		if len(doc.Cluster.Peers) > 0 {
+			overlays, _ := fetchOverlays(ctx, s) // Without them, only the names of other hosts' containers are unknown.
+			src.Overlays = append(src.Overlays, overlays...)
+		}
 	}
 	if err != nil && len(src.Hosts) == 0 {
 		src.Plugin = err.Error()

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
@@ -32,8 +33,9 @@ With --overlay, the network spans the hosts of a cluster: see weft cluster. Type
 each host. The first chooses subnet and encryption, and the others follow. To join a network that
 was made with docker network create, add its -o vni=NUMBER.
 
-Names work across hosts if each plugin has Docker's socket before the network is created:
-weft install --docker-socket. That gives the plugin full control of Docker.`
+For names across hosts, add -o dns=true on each. Aliases, Compose's service names and Docker before
+29 need weft install --docker-socket, which gives the plugin full control of Docker. dns=true is
+then the default.`
 
 // networkCreate implements `weft network create`.
 func (p program) networkCreate(find func() (string, error)) *cobra.Command {
@@ -107,6 +109,7 @@ func (p program) runCreate(ctx context.Context, c create.Command, r create.Reque
 		return c.PrintCompose(r, compose.DropsIPAMOptions(strings.TrimSpace(string(version))))
 	}
 	c.KernelTooOldFor = hostinfo.UnmetRequirements()
+	c.HostDNS = enginedefaults.HostDNS(p.hostPath("/etc/resolv.conf"))
 	c.HasUFW = hostinfo.UFWEnabled(p.root)
 	c.SwapsAddresses = e.MajorVersion() < 29
 	c.Sudo = p.sudo()

@@ -137,7 +137,7 @@ type Endpoint struct {
 	// Labels are the address server's attributes for the container's switch port, such as iface-id.
 	Labels    map[string]string `json:",omitempty"`
 	VLAN      int               `json:",omitempty"` // the Open vSwitch VLAN, which overrides the network's VLAN
-	Container string            `json:",omitempty"` // the container name that the Open vSwitch port shows
+	Container string            `json:",omitempty"` // the container's name, for its Open vSwitch port or an overlay's DNS
 	// Service has the service addresses at which clients reach the container, besides its own address.
 	Service Service `json:",omitzero"`
 	// Groups are the container's policy groups, sorted: its own, or else the network's default or the result of

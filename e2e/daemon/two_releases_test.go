@@ -23,6 +23,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/store/etcdtest"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
@@ -38,6 +39,8 @@ type upgradedHost struct {
 	env     []string
 	blue    string // the pool's ID
 	settled int    // the number of containers started so far
+	// sendsNames makes address requests carry the container's name, as those of Docker 29 do.
+	sendsNames bool
 
 	mu    sync.Mutex
 	names map[string]string // container names, by endpoint ID
@@ -135,10 +138,13 @@ type namedContainer struct {
 // settle runs a container with the given address, or with an automatic one for "".
 func (h *upgradedHost) settle(name, address string) namedContainer {
 	h.t.Helper()
-	var text string
+	var text, options string
+	if h.sendsNames {
+		options = fmt.Sprintf("%q:%q", plugin.OptionEndpointName, name)
+	}
 	// Retry until the previous host's release of the address has arrived.
 	waittest.Until(h.t, fmt.Sprintf("%s gets an address on host %d", name, h.n), func() bool {
-		_, m := h.Call(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q}`, h.blue, address))
+		_, m := h.Call(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":{%s}}`, h.blue, address, options))
 		text, _ = m["Address"].(string)
 		return text != ""
 	})

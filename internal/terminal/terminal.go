@@ -29,6 +29,9 @@ func Printable(s string) string {
 	}, s)
 }
 
+// Word is Printable for a name from another host, which must add neither lines nor columns: it replaces white space too.
+func Word(s string) string { return strings.Join(strings.Fields(Printable(s)), "?") }
+
 // Table writes rows in columns.
 func Table(w io.Writer, rows [][]string) error {
 	var text strings.Builder

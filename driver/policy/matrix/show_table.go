@@ -50,6 +50,8 @@ type Member struct {
 	Addrs    []netip.Addr `json:"addresses"`
 	Host     string       `json:"host,omitempty"` // the host that runs the container; "" for this host
 	IsHost   bool         `json:"isHost,omitempty"`
+	// Unreachable is set on an overlay while this host has no contact with Host.
+	Unreachable bool `json:"unreachable,omitempty"`
 }
 
 // Cell is the traffic that one party may send to another: "all", "none", a list of ports, or "egress_allow" or

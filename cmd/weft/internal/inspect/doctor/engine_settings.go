@@ -189,6 +189,7 @@ func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
 		return func(n comparedNetwork) bool { return n.forwardedBridge() && n.docker.Options[option] == "" }
 	}
 	binding := enginedefaults.HostBinding(c)
+	lostDNS := enginedefaults.LostDNS(c, f.hostDNS)
 	return []ignoredSetting{{
 		name: "host_binding_ipv4=" + binding, isSet: binding != "", code: health.EngineStricter,
 		affects:    func(n comparedNetwork) bool { return n.hasParent() && n.hasWildcardPort },
@@ -233,9 +234,9 @@ func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
 		difference: "the mark " + c.AcceptMark + " opens no port",
 		remedy:     "publish the ports, or use the gateway mode nat-unprotected with a policy: docs/policy.md",
 	}, {
-		name: "dns", isSet: len(c.DNS) > 0, code: health.EngineDiffers,
+		name: "dns", isSet: lostDNS != "", code: health.EngineDiffers,
 		affects:    func(n comparedNetwork) bool { return n.Options["dns"] != "" || n.Options["egress_allow"] != "" },
-		difference: "weft's DNS server forwards queries to the host's resolvers",
-		remedy:     "if the answers differ, put " + strings.Join(c.DNS, ", ") + " into the host's /etc/resolv.conf",
+		difference: "containers that use weft's DNS lose " + lostDNS + ", because it forwards queries to the host's resolvers",
+		remedy:     "if the answers differ, put " + lostDNS + " into the host's /etc/resolv.conf",
 	}}
 }

@@ -89,6 +89,10 @@ func TestUnfollowedEngineSettingsAreReported(t *testing.T) {
 		{`"bridge-accept-fwmark":"0x10000000/0x10000000"`, nil, ""},
 		{`"dns":["192.0.2.1"]`, nil, ""},
 		{`"dns":["192.0.2.1"]`, func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"dns": "true"} }, "192.0.2.1"},
+		{`"dns":["192.0.2.1"]`, func(f *Facts) {
+			f.Plugins[0].Networks[0].Options = map[string]string{"dns": "true"}
+			f.hostDNS = []netip.Addr{netip.MustParseAddr("192.0.2.1")}
+		}, ""},
 	} {
 		f := hostWithUFW()
 		f.Drivers = map[string]string{"id": "weft:latest"}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
@@ -94,6 +95,8 @@ type Facts struct {
 	unfinishedMoves []netmove.Unfinished
 	// noNameserver is set if the host has no DNS server.
 	noNameserver bool
+	// hostDNS lists the servers in the host's resolv.conf.
+	hostDNS []netip.Addr
 	// pluginConfigs lists the files in which the engine notes that weft's plugins are enabled.
 	pluginConfigs []string
 
@@ -154,6 +157,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	f.Mounts = f.mounts(root)
 	f.pluginConfigs = f.enabledPluginConfigs()
 	f.noNameserver = lacksNameserver(root)
+	f.hostDNS = enginedefaults.HostDNS(filepath.Join(root, "etc/resolv.conf"))
 	f.DisabledForSwarm = f.disabledSwarmPlugins()
 	f.DamagedPlugins = f.damagedPlugins()
 	f.readUnfinishedMoves()

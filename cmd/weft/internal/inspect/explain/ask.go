@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 
 	"github.com/weftnet/weft/driver/status"
 )
@@ -12,9 +13,18 @@ import (
 // Ask explains whether the sender reaches the receiver. If the sender is a container and the receiver a name, the name
 // must resolve in that container too.
 func Ask(ctx context.Context, src Sources, q Question) (Answer, error) {
+	a, err := askReceiver(ctx, src, q)
+	if note := src.duplicateNameNote(q); note != "" && err == nil {
+		a.Differs = strings.TrimSuffix(note+"; "+a.Differs, "; ")
+	}
+	return a, err
+}
+
+// askReceiver chooses the checks by the kind of the receiver.
+func askReceiver(ctx context.Context, src Sources, q Question) (Answer, error) {
 	_, receiver, err := resolveSide(src.Engine, q.To)
 	switch {
-	case errors.Is(err, errNoContainer):
+	case errors.Is(err, errNoContainer) || src.remoteAddress(q).IsValid():
 		return askName(ctx, src, q)
 	case receiver != nil:
 		a, err := askContainer(ctx, src, q, receiver)

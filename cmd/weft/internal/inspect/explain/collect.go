@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -21,6 +22,8 @@ type Sources struct {
 	Engine *engine.Engine
 	Hosts  []hoststatus.Host // the status of each plugin on this host
 	Plugin string            // the error if no plugin responds
+	// Overlays has the containers that all hosts have on the overlay networks.
+	Overlays []matrix.Network
 	// Say prints a progress line while weft waits. It may be nil.
 	Say      func(line string)
 	Timeouts Timeouts

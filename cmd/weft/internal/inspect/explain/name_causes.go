@@ -98,8 +98,8 @@ func (l *lookup) settingsCause() cause {
 		c.why += ", which started while the host had no DNS server"
 		c.do = l.restartAdvice().Text("once the host's /etc/resolv.conf has a nameserver: ")
 	case l.queriesWeft():
-		c.do = "check the name, and the servers in the host's /etc/resolv.conf, which weft asks for other names; weft logs"
-	case len(l.weftServers()) > 0 && l.Status == stubresolver.NotFound:
+		c.do = "check the name, and the servers in the host's /etc/resolv.conf, which weft asks for other names; weft logs" + l.aliasHint()
+	case len(l.weftServers()) > 0 && (l.Status == stubresolver.NotFound || l.advertised):
 		c.do = fmt.Sprintf("run %s with --dns %s (Compose: dns)", sender, l.weftServers()[0])
 	case len(l.networks) > 0 && len(l.networks) == len(l.sender.Endpoints) && !external:
 		c.code, c.culprit = InternalNetwork, l.sender.Endpoints[0].NetworkName
@@ -117,11 +117,11 @@ func (l *lookup) settingsCause() cause {
 	return c
 }
 
-// withDNSHint adds to the error for an unknown name that the sender does not query weft, which may have the name.
+// withDNSHint adds to the error for an unknown name why weft's DNS may not have supplied it.
 func (l *lookup) withDNSHint(err error) error {
 	servers := l.weftServers()
 	if len(servers) == 0 || l.queriesWeft() {
-		return err
+		return fmt.Errorf("%w%s", err, l.aliasHint())
 	}
 	return fmt.Errorf("%w; for the names that weft serves, run %s with --dns %s", err, l.sender.Name, servers[0])
 }

@@ -57,7 +57,7 @@ func askName(ctx context.Context, src Sources, q Question) (Answer, error) {
 	}
 	// Many DNS servers fail on a name without a dot, which is more likely a misspelled container.
 	serverFails := l.Status != stubresolver.NotFound && (strings.Contains(q.To, ".") || l.queriesWeft())
-	if !serverFails {
+	if !serverFails && !l.advertised {
 		_, _, err := resolveReceiver(ctx, src.Engine, q, l.hasOption("egress"))
 		if err != nil {
 			return Answer{}, QuestionError{l.withDNSHint(err)}

@@ -30,6 +30,7 @@ type lookup struct {
 	servers    []netip.Addr     // the servers for names that Docker does not have; empty if they are the host's
 	noResolver bool             // whether the sender has started without any such server
 	autoRemove bool             // whether the sender has --rm
+	advertised bool             // whether another host has a container with the name
 }
 
 // lookUp resolves the receiver's name as a program in the sender does. It returns nil if there is nothing to look up:
@@ -54,6 +55,7 @@ func lookUp(ctx context.Context, src Sources, q Question) (*lookup, error) {
 	defer ns.Close()
 	l := &lookup{name: q.To, sender: sender, networks: src.networksOf(sender.Endpoints), servers: config.Servers}
 	l.noResolver = src.lacksResolver(config, sender.Endpoints)
+	l.advertised = src.remoteAddress(q).IsValid()
 	l.autoRemove = details.HostConfig.AutoRemove
 	l.embedded = slices.Contains(config.Servers, embeddedDNS)
 	if l.embedded {

@@ -31,6 +31,10 @@ func Ping(ctx context.Context, src Sources, q Question, count uint) ([]Layer, er
 	if q.UDP {
 		return nil, QuestionError{fmt.Errorf("%s:%d/udp: UDP has no reply to wait for; use weft explain", q.To, q.Port)}
 	}
+	q.resolved = src.remoteAddress(q)
+	if note := src.duplicateNameNote(q); note != "" && src.Say != nil {
+		src.Say("note: " + note)
+	}
 	c := newCollector(src, q)
 	defer c.close()
 	if err := c.prepare(ctx, src.Engine, q); err != nil {

@@ -32,6 +32,7 @@ type Command struct {
 	HasNames bool   // HasNames means that the plugin has Docker's socket.
 	ForSwarm bool   // ForSwarm means that the plugin has SCOPE=global.
 	HasUFW   bool
+	HostDNS  []netip.Addr // HostDNS lists the servers in the host's resolv.conf.
 	Host     hostinfo.Topology
 	Networks []engine.Network
 	Survey   func(ctx context.Context, vni uint32) (cluster.Survey, error)
@@ -158,6 +159,10 @@ func (n network) withoutSubnet() network {
 }
 
 func (c Command) createOverlay(ctx context.Context, r Request) error {
+	if r.given.hasDNS() && c.SwapsAddresses && !c.HasNames {
+		return fmt.Errorf("-o dns=true: before Docker 29, names need Docker's socket, with which the plugin controls the host; "+
+			"first type %s%s, or leave the option out", c.Sudo, r.socketCommand())
+	}
 	s, err := c.awaitSurvey(ctx, r.given)
 	if err != nil {
 		return err
@@ -184,7 +189,7 @@ func (c Command) createOverlay(ctx context.Context, r Request) error {
 		encryption = "encrypted"
 	}
 	lines := []string{fmt.Sprintf("Created %s with subnet %s. Traffic between hosts is %s.", n.name, n.subnets[0], encryption)}
-	return c.report(n, append(lines, r.overlaySummary(n, s)...)...)
+	return c.report(n, append(lines, c.overlaySummary(r, n, s)...)...)
 }
 
 // awaitSurvey asks until a host has the network, all hosts have answered, or the time is over.
@@ -236,7 +241,7 @@ func (c Command) confirm(ctx context.Context, r Request, existing engine.Network
 		if err != nil {
 			return err
 		}
-		lines = append(lines, r.overlaySummary(n, s)...)
+		lines = append(lines, c.overlaySummary(r, n, s)...)
 	}
 	return c.report(n, lines...)
 }
@@ -271,9 +276,13 @@ func existsError(n network, difference string) error {
 
 // report prints lines, and then how to start a container.
 func (c Command) report(n network, lines ...string) error {
+	c.warnOfLostDNS(n)
 	run := "  docker run -d --network " + n.name
 	if n.servesNames() {
-		lines = append(lines, fmt.Sprintf("With --dns %s, containers find each other by name, on the hosts that created the network with Docker's socket.", n.gateway))
+		lines = append(lines, fmt.Sprintf("With --dns %s, containers find each other by name, on the hosts that created the network with dns=true.", n.gateway))
+		if !c.HasNames {
+			lines = append(lines, "Aliases and Compose's service names need Docker's socket: see docs/clusters.md.")
+		}
 		if c.HasUFW {
 			lines = append(lines, "ufw must let them ask: ufw allow in on "+datapath.BridgePrefix+"+ to any port 53")
 		}

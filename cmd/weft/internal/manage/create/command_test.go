@@ -192,7 +192,33 @@ func TestFirstHostDerivesSettingsFromName(t *testing.T) {
 }
 
 func TestHintAboutDockersSocketNamesPluginAndRisk(t *testing.T) {
-	expect(t, clustered(cluster.Survey{}), Flags{Overlay: true, Plugin: "two"}, "--docker-socket --plugin two`", "controls the host")
+	c := clustered(cluster.Survey{})
+	c.SwapsAddresses = true
+	expect(t, c, Flags{Overlay: true, Plugin: "two"}, "--docker-socket --plugin two\n", "controls the host")
+}
+
+func TestOverlayNamesNeedSocketOnlyBeforeDocker29(t *testing.T) {
+	c := clustered(cluster.Survey{})
+	named := Flags{Overlay: true, Options: []string{"dns=true"}}
+	expect(t, c, Flags{Overlay: true}, "on each host:\n  weft network update blue -o dns=true\n")
+	expect(t, c, named, "--dns 10.168.128.1 nginx", "join`:\n  weft network create blue --overlay -o dns=true\n", "Aliases")
+	c.SwapsAddresses = true
+	expect(t, c, named, "^error: -o dns=true: before Docker 29", "weft install --docker-socket")
+	c.HasNames = true
+	expect(t, c, named, "--dns 10.168.128.1 nginx")
+}
+
+func TestDNSOptionWarnsOfLostServers(t *testing.T) {
+	var warnings []string
+	c := clustered(cluster.Survey{})
+	c.Warn = func(line string) { warnings = append(warnings, line) }
+	c.EngineConfig.DNS = []string{"192.0.2.1", "192.0.2.2", "2001:DB8::1"}
+	c.HostDNS = []netip.Addr{netip.MustParseAddr("192.0.2.2")}
+	expect(t, c, Flags{Overlay: true}, "Created")
+	expect(t, c, Flags{Overlay: true, Options: []string{"dns=true"}}, "Created")
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "lose 192.0.2.1, 2001:db8::1 of") {
+		t.Errorf("warnings: %q", warnings)
+	}
 }
 
 func TestSecondHostWaitsAndFollows(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/input"
@@ -122,7 +121,7 @@ func planOverlay(r Request, s cluster.Survey, used []usedSubnet, hasNames bool) 
 	if n.vniOption() == "" {
 		n.options["vni"] = fmt.Sprint(derivedVNI(n.name))
 	}
-	if hasNames && n.options["egress_allow"] == "" && n.ipam[options.Tenant] == "" {
+	if hasNames && n.allowsDNS() {
 		setDefault(n.options, "dns", "true")
 	}
 	// The gateway is reserved even without DNS, because a later host may serve names there.
@@ -226,15 +225,9 @@ func disagreement(s cluster.Survey) string {
 }
 
 // overlaySummary says which hosts have a network, and what to type on the others.
-func (r Request) overlaySummary(n network, s cluster.Survey) (lines []string) {
-	giveSocket := "weft install --docker-socket"
-	if r.plugin != DefaultPlugin {
-		giveSocket = steps.Line(giveSocket, "--plugin", r.plugin)
-	}
-	if !n.servesNames() && n.options["dns"] == "" {
-		lines = append(lines, "Containers on different hosts reach each other by address. For names too, type on each host",
-			"`"+giveSocket+"` and `docker network rm "+n.name+"`, and create it again.",
-			"Whoever controls the plugin then controls the host.")
+func (c Command) overlaySummary(r Request, n network, s cluster.Survey) (lines []string) {
+	if n.options["dns"] == "" && n.allowsDNS() {
+		lines = c.namesAdvice(r, n)
 	}
 	if len(s.Hosts) > 0 {
 		var names []string
@@ -253,13 +246,8 @@ func (r Request) overlaySummary(n network, s cluster.Survey) (lines []string) {
 		r.given.options["vni"] = n.vniOption()
 	}
 	before := "`weft cluster join`"
-	if n.servesNames() {
-		before += " and, for names, `" + giveSocket + "`"
+	if n.servesNames() && c.HasNames {
+		before += " and, for names, `" + r.socketCommand() + "`"
 	}
 	return append(lines, "This is its only host so far. On the others, after "+before+":", "  "+r.line())
-}
-
-func (n network) servesNames() bool {
-	on, _ := input.Bool(n.options["dns"])
-	return on && n.gateway.IsValid()
 }

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
+	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// clusterPS implements `weft cluster ps`.
+func (p program) clusterPS(find func() (string, error)) *cobra.Command {
+	c := &cobra.Command{
+		Use: "ps", Short: "List the containers of all hosts", Args: argCount(0, 0),
+		Long: `List the running containers of all hosts on this host's overlay networks, with a
+row for each address. Other hosts send names only on networks with dns=true.`,
+	}
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		networks, err := p.policies(c.Context(), find, daemon.PolicyRequest{})
+		if err != nil {
+			return err
+		}
+		rows, unnamed := clusterRows(onlyOverlays(networks))
+		if _, err := fmt.Fprint(p.out, layout.Table(rows, layout.Width(p.out))); err != nil {
+			return err
+		}
+		if unnamed {
+			_, _ = fmt.Fprintln(p.err, "note: other hosts send names only with -o dns=true; see docs/clusters.md")
+		}
+		return nil
+	}
+	return c
+}
+
+// clusterRows returns the table of `weft cluster ps`. unnamed means that another host has sent no name for a container.
+func clusterRows(networks []matrix.Network) (rows [][]string, unnamed bool) {
+	rows = [][]string{{"NAME", "HOST", "NETWORK", "ADDRESS"}}
+	for _, n := range networks {
+		network := cmp.Or(terminal.Word(n.Name), terminal.Short(n.ID))
+		for _, m := range n.Members {
+			if m.IsHost {
+				continue
+			}
+			name := terminal.Word(cmp.Or(m.Names...))
+			unnamed = unnamed || name == "" && m.Endpoint == ""
+			for _, a := range m.Addrs {
+				rows = append(rows, []string{terminal.OrDash(name), hostLabel(m), network, a.WithZone("").String()})
+			}
+		}
+	}
+	slices.SortFunc(rows[1:], slices.Compare)
+	return rows, unnamed
+}
+
+// hostLabel says where a container runs.
+func hostLabel(m matrix.Member) string {
+	switch {
+	case m.Endpoint != "":
+		return "this host"
+	case m.Unreachable:
+		return terminal.Word(m.Host) + " (unreachable)"
+	}
+	return terminal.Word(m.Host)
+}
+
+// fetchOverlays returns a plugin's overlay networks, with the containers of all hosts.
+func fetchOverlays(ctx context.Context, socket string) (networks []matrix.Network, err error) {
+	err = admin.Post(ctx, socket, admin.PathPolicy, daemon.PolicyRequest{}, &networks)
+	return onlyOverlays(networks), err
+}
+
+func onlyOverlays(networks []matrix.Network) []matrix.Network {
+	return slices.DeleteFunc(networks, func(n matrix.Network) bool { return n.VNI == 0 })
+}

@@ -1,0 +1,94 @@
+package explain
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/terminal"
+)
+
+// remoteReceivers returns the containers of other hosts that have the receiver's name, on the first of the sender's
+// networks that has any. As in weft's DNS, those of unreachable hosts count only if there are no others.
+func (src Sources) remoteReceivers(q Question) []matrix.Member {
+	if !q.hasName() {
+		return nil
+	}
+	sender, _, _ := resolveSide(src.Engine, q.From) // Collect reports a wrong sender
+	var reachable, unreachable []matrix.Member
+	for _, n := range src.Overlays {
+		if !slices.ContainsFunc(sender.Endpoints, func(e engine.Endpoint) bool { return e.Network == n.ID }) {
+			continue
+		}
+		for _, m := range n.Members {
+			switch {
+			case len(m.Addrs) == 0 || !advertisesName(m, dnsName(q.To)):
+			case m.Unreachable:
+				unreachable = append(unreachable, m)
+			default:
+				reachable = append(reachable, m)
+			}
+		}
+		if len(reachable) > 0 {
+			return reachable
+		}
+	}
+	return unreachable
+}
+
+// advertisesName reports whether a container has a name, which may be NAME.HOST.
+func advertisesName(m matrix.Member, name string) bool {
+	unqualified := strings.TrimSuffix(name, "."+strings.ToLower(m.Host))
+	return slices.Contains(m.Names, name) || slices.Contains(m.Names, unqualified)
+}
+
+// remoteAddress returns the address of the receiver if it runs only on other hosts, or else the zero Addr.
+func (src Sources) remoteAddress(q Question) netip.Addr {
+	list := src.remoteReceivers(q)
+	if len(list) == 0 || src.runsHere(q.To) {
+		return netip.Addr{}
+	}
+	addrs := list[0].Addrs
+	preferred := slices.IndexFunc(addrs, func(a netip.Addr) bool { return a.Is6() == q.IPv6 })
+	return addrs[max(preferred, 0)]
+}
+
+// runsHere reports whether a container of this host has a name, and has not stopped.
+func (src Sources) runsHere(name string) bool {
+	return slices.ContainsFunc(src.Engine.Containers, func(c engine.Container) bool {
+		return (c.Name == name || c.Service == name) && (c.State.Status == "running" || c.State.Status == "paused")
+	})
+}
+
+// duplicateNameNote names the hosts if several containers have the receiver's name, or returns "".
+func (src Sources) duplicateNameNote(q Question) string {
+	var places []string
+	effect := "connections can go to any of them"
+	if src.runsHere(q.To) {
+		places = append(places, "on this host")
+		effect = "each host prefers its own"
+	}
+	for _, m := range src.remoteReceivers(q) {
+		if !m.Unreachable {
+			places = append(places, fmt.Sprintf("on %s (%s)", terminal.Word(m.Host), m.Addrs[0].WithZone("")))
+		}
+	}
+	if len(places) < 2 {
+		return ""
+	}
+	return fmt.Sprintf("%s runs %s, and %s; if that is not meant, stop all but one", q.To, strings.Join(places, " and "), effect)
+}
+
+// aliasHint returns a clause about the names of other hosts that weft's DNS may lack, or "" if it serves none.
+func (l *lookup) aliasHint() string {
+	if !slices.ContainsFunc(l.networks, func(n status.Network) bool { return n.Mode == record.ModeOverlay && n.Options["dns"] == "true" }) {
+		return ""
+	}
+	return "; `weft cluster ps` lists the containers of other hosts; their aliases, Compose's service names and NAME.NETWORK " +
+		"need Docker's socket on each host: weft install --docker-socket"
+}
