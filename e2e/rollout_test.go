@@ -17,6 +17,7 @@ import (
 // The nodes are reached by their names, through a stand-in for ssh that knows their sockets.
 func TestRolloutScriptUpgradesAllSwarmNodes(t *testing.T) {
 	t.Parallel()
+	harness.OnlyNightly(t, "a rollout from a registry to two nodes")
 	harness.NeedPlugin(t)
 	l := harness.NewLAN(t)
 	hub := startRegistry(t, l.Client, harness.Client4+":5000")
