@@ -87,14 +87,17 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 		}
 	}
 	p.mu.Lock()
+	before := l.Record
 	l.Station = s
 	l.Took(lease)
+	after := l.Record
 	// Make the lease due, so that the next renewal carries the new settings. DHCPv6 knows neither MAC addresses nor
 	// weft's client identifiers, and the server of an unconfirmed lease is unreachable now.
 	if a.Is6() || unconfirmed {
 		l.Next = i.now()
 	}
 	p.mu.Unlock()
+	p.leases.LogChange(before, after)
 	return p.leases.Put(ctx, l)
 }
 

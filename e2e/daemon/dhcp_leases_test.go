@@ -251,6 +251,10 @@ func TestDualStackLeasesShareOneMAC(t *testing.T) {
 		if _, ok := servers[n].Leases()[first(a)]; !ok {
 			t.Errorf("%s: the server has %v", a, servers[n].Leases())
 		}
+		l.AwaitLog(t, fmt.Sprintf("new lease of %s (container web)", first(a)))
+	}
+	if log := l.Log(); strings.Count(log, "new lease of") != 2 || strings.Contains(log, "changed lease of") {
+		t.Errorf("renewals are logged:\n%s", log)
 	}
 	// If a container fails to start for lack of an IPv6 address, weft must release the IPv4 lease: the engine does not.
 	before := len(servers[0].Leases())

@@ -116,16 +116,20 @@ func (b *Book) RestoreIdle(ctx context.Context, a netip.Addr) error {
 	}
 	r.Lease = got
 	r.released = false
+	b.logNew(r.Record)
 	return b.putSaved(ctx, r)
 }
 
 // AcquireIdle leases an address for a client that has no container, so that the server offers it to no other.
 func (b *Book) AcquireIdle(ctx context.Context, key string, client dhcp.Identity, a netip.Addr) error {
 	client.Gone = true
-	_, err := b.host.AcquireAfter(ctx, b.link, client, a, b.subnet, func(offer dhcp.Lease) error {
+	got, err := b.host.AcquireAfter(ctx, b.link, client, a, b.subnet, func(offer dhcp.Lease) error {
 		record := Record{Version: store.RecordVersion, Key: key, Station: client, Lease: offer}
 		return b.putSaved(ctx, savedLease{Record: record, explicit: true})
 	})
+	if err == nil {
+		b.logNew(Record{Key: key, Station: client, Lease: got})
+	}
 	return err
 }
 

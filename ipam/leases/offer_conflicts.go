@@ -53,16 +53,19 @@ func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, fi
 	return l, err
 }
 
-// Granted counts a lease that a container got.
+// Granted counts and logs a lease that a container got.
 func (b *Book) Granted(l dhcp.Lease) {
+	granted := Record{Lease: l}
 	b.Lock()
 	b.countLocked(Counts{Granted: 1})
 	b.optionalUntil = time.Time{}
 	if held := b.leases[l.Address.Addr()]; held != nil {
+		granted = held.Record
 		held.acknowledged = true
 		delete(b.declined, l.Address.Addr()) // if the device is still there, the probe finds it again
 	}
 	b.Unlock()
+	b.logNew(granted)
 	b.warnOfChanges(dhcp.Lease{}, l)
 }
 

@@ -225,6 +225,7 @@ func (b *Book) extendOne(ctx context.Context, l *Lease) {
 	if !sameServer(had, got) { // a new server has replaced the one that granted the lease
 		h.renewSoon(b.link, func(o *Lease) bool { return sameServer(o.Lease, had) })
 	}
+	b.LogChange(old.Record, Record{Key: old.Key, Station: old.Station, Lease: got})
 	b.warnOfChanges(had, got)
 	b.record(ctx, l)
 }

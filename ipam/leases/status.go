@@ -37,9 +37,9 @@ type LeaseStatus struct {
 func (l *Lease) Refused() bool { return l.lost }
 
 // subject names a lease in the log: its address, and its container if that is known.
-func (l *Lease) subject() string {
-	address := l.Lease.Address.Addr().String()
-	if name := cmp.Or(NameOf(l.Key), l.Station.Name); name != "" {
+func (r Record) subject() string {
+	address := r.Lease.Address.Addr().String()
+	if name := cmp.Or(NameOf(r.Key), r.Station.Name); name != "" {
 		return address + " (container " + name + ")"
 	}
 	return address
