@@ -37,6 +37,9 @@ func init() {
 // errReported makes a command exit with code 1 after it has printed the problem itself.
 var errReported = errors.New("something is wrong")
 
+// errNoSubcommand makes a command group print its help and exit with code 2.
+var errNoSubcommand = errors.New("the command is missing")
+
 // usageError is an error about the arguments.
 type usageError struct{ error }
 
@@ -130,6 +133,10 @@ func run(ctx context.Context, args []string, p program) int {
 		return 0
 	case errors.Is(err, errReported):
 		return 1
+	case errors.Is(err, errNoSubcommand):
+		cmd.SetOut(p.err)
+		cmd.HelpFunc()(cmd, nil)
+		return 2
 	}
 	line := strings.NewReplacer("\n\nDid you mean this?\n\t", "; did you mean ", "\n\t", " or ").Replace(strings.TrimSpace(err.Error()))
 	line = p.withPagePaths(p.withNames(ctx, line))
@@ -178,6 +185,7 @@ needs root. It exits with 1 if it failed or found a problem, and with 2 if its a
 			root.AddCommand(c)
 		}
 	}
+	p.addCompletion(root)
 	root.AddCommand(manPages()...)
 	root.SetHelpCommandGroupID(groupRun)
 	root.SetCompletionCommandGroupID(groupRun)
@@ -208,15 +216,14 @@ func commandGroup(name, short string, list ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: name + " COMMAND", Short: short, Args: cobra.ArbitraryArgs}
 	c.AddCommand(list...)
 	c.RunE = func(_ *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			return errNoSubcommand
+		}
 		var names []string
 		for _, l := range list {
 			names = append(names, l.Name())
 		}
-		got := "nothing"
-		if len(args) > 0 {
-			got = args[0]
-		}
-		return usageErrorf("%s %s: unknown; choose from %s", name, got, strings.Join(names, ", "))
+		return usageErrorf("%s %s: unknown; choose from %s", name, args[0], strings.Join(names, ", "))
 	}
 	return c
 }
