@@ -58,6 +58,7 @@ func (h installHost) wantManual(t *testing.T) {
 	for _, dir := range []string{"docs", "examples"} {
 		commandOutput(t, "diff", "-r", "--exclude=*.go", filepath.Join("..", dir), filepath.Join(manual, dir))
 	}
+	commandOutput(t, "grep", "WEFT-STATUS", filepath.Join(manual, "share/man/man8/weft-status.8"))
 	if out, err := runInstalled(h.Engine, "help"); !strings.Contains(out, manual) {
 		t.Errorf("the help does not name %s: %v\n%s", manual, err, out)
 	}
@@ -167,6 +168,49 @@ func installOverRelease(t *testing.T, commit string) {
 	h.wantNoWeft(t)
 }
 
+func TestInstallAddsManPagesAndCompletion(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "man pages and completion through an installation, two upgrades and the removal")
+	h := newInstallHost(t, nil)
+	bin := filepath.Join(h.Home(), "bin")
+	run := func(dir string, args ...string) string {
+		out, err := h.AsUser(slices.Concat([]string{"env", h.busEnv(), filepath.Join(dir, "weft")}, args)...)
+		if err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		return out
+	}
+	wantFiles := func() {
+		commandOutput(t, "diff", "-r", "--exclude=doc", filepath.Join(harness.Suite.Bundle, "share"), filepath.Join(h.Home(), "share"))
+	}
+	run(harness.Suite.Bundle, "install", "--bin-dir", bin)
+	wantFiles()
+
+	h.WeftNetwork(t, "net1")
+	h.Run(t, "web", "--network", "net1")
+	for command, want := range map[string]string{"ping": "web\n", "test": "net1\n"} {
+		if out := run(bin, "__complete", command, ""); !strings.Contains(out, want) {
+			t.Errorf("weft %s completes to %q, want %q", command, out, want)
+		}
+	}
+	h.Must(t, "rm", "-f", "web")
+	h.Must(t, "network", "rm", "net1")
+
+	earlier := releasetest.Bundle(t, releasetest.Last)
+	run(bin, "upgrade", earlier)
+	commandOutput(t, "diff", "-r", filepath.Join(earlier, "docs"), filepath.Join(h.Home(), "share/doc/weft/docs"))
+	if links := commandOutput(t, "find", h.Home(), "-xtype", "l"); links != "" {
+		t.Errorf("going back left dangling links:\n%s", links)
+	}
+	run(bin, "upgrade", harness.Suite.Bundle)
+	wantFiles()
+
+	run(bin, "uninstall", "--all", "--bin-dir", bin)
+	if left := commandOutput(t, "find", h.Home(), "!", "-type", "d"); left != "" {
+		t.Errorf("the uninstall left:\n%s", left)
+	}
+}
+
 func TestCommandOfEarlierReleaseUpgradesWithThisBundle(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "an upgrade by the command of an earlier release")
@@ -179,7 +223,7 @@ func upgradeByEarlierCommand(t *testing.T, commit string) {
 	h := newInstallHost(t, nil)
 	runScript(t, h.Engine, h.busEnv()+" "+earlier+" install")
 	runScript(t, h.Engine, "weft upgrade "+harness.Suite.Bundle)
-	h.prints(t, "install", "+ cp -r ")
+	h.prints(t, "install", "+ # copy the manual to ")
 	h.wantManual(t)
 }
 

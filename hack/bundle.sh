@@ -12,8 +12,10 @@ normalize() (
 	dir=$(mktemp -d)
 	trap 'rm -rf "$dir"' EXIT
 	tar -x --no-same-owner -m -C "$dir"
+	parts=(config.json rootfs weft LICENSE NOTICES.txt docs examples)
+	[ ! -d "$dir/share" ] || parts+=(share)
 	tar -c --sort=name --owner=0 --group=0 --numeric-owner --mode=u+rw,go=rX --mtime="@$1" \
-		--transform 's,^,weft-plugin/,S' -C "$dir" config.json rootfs weft LICENSE NOTICES.txt docs examples
+		--transform 's,^,weft-plugin/,S' -C "$dir" "${parts[@]}"
 )
 
 filter=(normalize "${SOURCE_DATE_EPOCH:-$(date +%s)}")
@@ -24,6 +26,7 @@ fi
 files=$(mktemp -d)
 trap 'rm -rf "$files"' EXIT
 cp -RP "$1/config.json" "$1/rootfs" "$top/LICENSE" "$files"
+[ ! -d "$1/share" ] || cp -R "$1/share" "$files" # man pages and completion, from make plugin
 ln -s rootfs/weft "$files/weft" # a directory from the Dockerfile has no link to the command
 ln -s rootfs/NOTICES.txt "$files/NOTICES.txt"
 "$top/hack/manual.sh" "$files"

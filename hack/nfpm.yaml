@@ -27,10 +27,10 @@ contents:
   - {dst: /usr/lib/weft, type: dir}
   - {src: "${FILES}/weft-plugin", dst: /usr/lib/weft/plugin, type: tree, expand: true}
   - {src: "${FILES}/man/*.gz", dst: /usr/share/man/man8/, expand: true}
-  - {src: "${FILES}/weft.bash", dst: /usr/share/bash-completion/completions/weft, expand: true}
-  - {src: "${FILES}/weft.zsh", dst: /usr/share/zsh/vendor-completions/_weft, expand: true, packager: deb}
-  - {src: "${FILES}/weft.zsh", dst: /usr/share/zsh/site-functions/_weft, expand: true, packager: rpm}
-  - {src: "${FILES}/weft.fish", dst: /usr/share/fish/vendor_completions.d/weft.fish, expand: true}
+  - {src: "${FILES}/weft-plugin/share/bash-completion/completions/weft", dst: /usr/share/bash-completion/completions/weft, expand: true}
+  - {src: "${FILES}/weft-plugin/share/zsh/site-functions/_weft", dst: /usr/share/zsh/vendor-completions/_weft, expand: true, packager: deb}
+  - {src: "${FILES}/weft-plugin/share/zsh/site-functions/_weft", dst: /usr/share/zsh/site-functions/_weft, expand: true, packager: rpm}
+  - {src: "${FILES}/weft-plugin/share/fish/vendor_completions.d/weft.fish", dst: /usr/share/fish/vendor_completions.d/weft.fish, expand: true}
   - {src: contrib/systemd/weft.service, dst: /usr/lib/systemd/system/weft.service}
   - {src: contrib/systemd/weft.default, dst: /etc/default/weft, type: config|noreplace, file_info: {mode: 0o600}}
   - {src: "${FILES}/weft-plugin/rootfs/NOTICES.txt", dst: /usr/share/doc/weft/copyright, expand: true}

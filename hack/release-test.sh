@@ -229,6 +229,7 @@ docker-compose down
 [ ! -e /usr/local/share/doc/weft ]
 /usr/lib/weft/plugin/weft install --bin-dir /usr/bin
 [ ! -e /usr/share/doc/weft/.installed ]
+[ ! -L /usr/share/man/man8/weft.8 ]
 first_network weft weft:latest
 weft uninstall --all --bin-dir /usr/bin | grep 'belongs to a package'
 [ -z "$(docker plugin ls -q)" ]

@@ -40,12 +40,6 @@ rm -rf "$out"
 mkdir -p "$out" "$work/man"
 touch "$out/SHA256SUMS" # the next run may delete what a failed one leaves
 
-# Man pages and completions are the same for every architecture.
-go build -trimpath -tags=nosystemd,grpcnotrace,man -ldflags "-X main.version=$version" -o "$work/weft-man" ./cmd/weft
-"$work/weft-man" man "$work/man"
-gzip -9n "$work"/man/*
-for shell in bash zsh fish; do "$work/weft-man" completion $shell >"$work/weft.$shell"; done
-
 for arch in $arches; do
 	program=$out/weft_${version}_linux_$arch
 	make --no-print-directory plugin ARCH="$arch" VERSION="$version" BINARY="$program" BUNDLE="$work/$arch"
@@ -53,6 +47,8 @@ for arch in $arches; do
 	cp "$program" "$work/weft"
 	rm -rf "$work/weft-plugin"
 	tar -xpzf "$out/weft-plugin-$version-$arch.tar.gz" -C "$work"
+	cp "$work"/weft-plugin/share/man/man8/* "$work/man"
+	gzip -9nf "$work"/man/*.8
 	case $arch in
 	amd64) rpm_arch=x86_64 ;;
 	arm64) rpm_arch=aarch64 ;;

@@ -26,7 +26,7 @@ func (p program) install() *cobra.Command {
 		Long: `Install the plugin that came with this command, in a bundle or a package, and enable it with the
 given settings. An installed plugin is upgraded, and keeps its records and its other settings. The
 command is copied to /usr/local/bin, unless a package has it or that directory is read-only.
-Its manual goes to /usr/local/share/doc/weft, or follows the command to the prefix of --bin-dir.
+Its manual, man pages and completion go to /usr/local/share, or to the prefix of --bin-dir.
 
 Damaged files of the plugin are replaced. If the power fails before the command ends, repeat it.
 

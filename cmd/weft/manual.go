@@ -56,6 +56,14 @@ func (w pagePathWriter) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
+// renewManual replaces the manual of this command with the bundle's, if weft install has written it.
+func renewManual(ctx context.Context, in install.Installation) {
+	self, err := os.Executable()
+	if err == nil && install.ManualOf(self).IsInstalled() {
+		installManual(ctx, in, self)
+	}
+}
+
 // installManual copies the bundle's manual for a command, and reports whether there was anything to do. weft works
 // without its manual, so a failure is only a warning.
 func installManual(ctx context.Context, in install.Installation, command string) (changed bool) {
@@ -64,7 +72,7 @@ func installManual(ctx context.Context, in install.Installation, command string)
 		err = in.Host.Runner.Run(ctx, list...)
 	}
 	if err != nil {
-		in.Host.Warn(fmt.Sprintf("the manual is not installed: %v; read it in %s", err, in.Bundle))
+		in.Host.Warn(fmt.Sprintf("the manual is not fully installed: %v; read it in %s", err, in.Bundle))
 	}
 	return len(list) > 0
 }

@@ -31,7 +31,7 @@ func (p program) upgrade() *cobra.Command {
 		Long: `Replace the plugin with the later or earlier version in an unpacked bundle, grant the permissions that it asks for,
 and enable it. Records and settings stay, and running containers keep their traffic. If that version does not start,
 or you press Ctrl-C, the earlier one runs again, and the exit code is 1. If the command is killed, repeat it. The
-command weft itself and its manual are not replaced.`,
+manual, man pages and completion that weft install has added become the bundle's. The command weft is not replaced.`,
 	}
 	pluginName := p.pluginFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -67,6 +67,7 @@ command weft itself and its manual are not replaced.`,
 		if err != nil {
 			return err
 		}
+		renewManual(c.Context(), install.Installation{Host: host, Bundle: args[0]})
 		_, err = fmt.Fprintln(p.out, terminal.Printable(fmt.Sprintf("plugin %s runs version %s (commit %s)", plugin.Name, s.Version, s.Commit)))
 		return err
 	}

@@ -87,9 +87,10 @@ func (c Command) IsCopyOf(program string) bool {
 }
 
 // ReadOnly reports whether the command's directory is on a read-only file system, or would be created on one.
-func (c Command) ReadOnly() bool {
+func (c Command) ReadOnly() bool { return isReadOnly(filepath.Dir(c.Path)) }
+
+func isReadOnly(dir string) bool {
 	const writable = 2 // W_OK of access(2)
-	dir := filepath.Dir(c.Path)
 	for !exists(dir) && dir != filepath.Dir(dir) {
 		dir = filepath.Dir(dir)
 	}

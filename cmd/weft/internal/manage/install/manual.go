@@ -13,8 +13,12 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
-// Manual is the place of docs/ and examples/ on a host. Files that a user has added or edited there always stay.
-type Manual struct{ Dir string }
+// Manual is the place of a bundle's docs/, examples/ and share/ on a host. Files that a user has added or edited there
+// always stay.
+type Manual struct {
+	Dir    string
+	prefix string // prefix gets links to the man pages and completion scripts, unless it is "".
+}
 
 // ManualOf returns the manual that belongs to a command. That of /usr/bin/weft is where the packages have it.
 func ManualOf(command string) Manual {
@@ -24,7 +28,7 @@ func ManualOf(command string) Manual {
 	}
 	prefix, name := filepath.Split(dir)
 	if prefix != "/" && (name == "bin" || name == "sbin") {
-		return Manual{Dir: filepath.Join(prefix, "share/doc/weft")}
+		return Manual{Dir: filepath.Join(prefix, "share/doc/weft"), prefix: prefix}
 	}
 	return Manual{Dir: filepath.Join(dir, "weft-manual")}
 }
@@ -50,22 +54,30 @@ func (m Manual) Install(ctx context.Context, bundle string) ([]steps.Step, error
 	if err != nil {
 		return nil, err
 	}
-	if m.isCurrent(files) || m.isPackaged(ctx) {
+	if m.isPackaged(ctx) {
 		return nil, nil
 	}
-	line := steps.Line("cp", "-r", filepath.Join(bundle, "docs"), filepath.Join(bundle, "examples"), m.Dir)
-	return []steps.Step{{Line: line, Do: func(context.Context) error { return m.replace(files) }}}, nil
+	links := m.linkSteps(files)
+	if m.isCurrent(files) {
+		return links, nil
+	}
+	write := steps.Step{Line: "# copy the manual to " + m.Dir, Do: func(context.Context) error { return m.replace(files) }}
+	return append([]steps.Step{write}, links...), nil
 }
+
+// IsInstalled reports whether Install has written the manual.
+func (m Manual) IsInstalled() bool { return exists(m.manifestPath()) }
 
 // Uninstall returns the steps that remove what Install has written.
 func (m Manual) Uninstall(ctx context.Context) []steps.Step {
 	entries, err := os.ReadDir(m.Dir)
 	isEmpty := err == nil && len(entries) == 0 // An uninstall was interrupted.
-	isOurs := isEmpty || exists(m.manifestPath())
+	isOurs := isEmpty || m.IsInstalled()
+	unlink := m.linkSteps(nil)
 	if !isOurs || m.isPackaged(ctx) {
-		return nil
+		return unlink
 	}
-	return []steps.Step{{Line: "# remove weft's files from " + m.Dir, Do: func(context.Context) error { return m.remove() }}}
+	return append(unlink, steps.Step{Line: "# remove weft's files from " + m.Dir, Do: func(context.Context) error { return m.remove() }})
 }
 
 // isPackaged asks for the directory and for a page: dpkg may be set to omit pages, and rpm to own no directory.
@@ -73,7 +85,7 @@ func (m Manual) isPackaged(ctx context.Context) bool {
 	return exists(m.Dir) && (ownedByPackage(ctx, m.Dir) || ownedByPackage(ctx, filepath.Join(m.Dir, "docs/install.md")))
 }
 
-// readManual returns the contents of a bundle's pages and examples, by their relative paths.
+// readManual returns the contents of a bundle's manual, by their relative paths.
 func readManual(bundle string) (map[string][]byte, error) {
 	files := map[string][]byte{}
 	read := func(name string, entry fs.DirEntry, err error) error {
@@ -83,7 +95,11 @@ func readManual(bundle string) (map[string][]byte, error) {
 		files[name], err = os.ReadFile(filepath.Join(bundle, name))
 		return err
 	}
-	for _, dir := range []string{"docs", "examples"} {
+	dirs := []string{"docs", "examples"}
+	if exists(filepath.Join(bundle, "share")) { // The bundles of 1.1.0 and of the Dockerfile lack it.
+		dirs = append(dirs, "share")
+	}
+	for _, dir := range dirs {
 		if err := fs.WalkDir(os.DirFS(bundle), dir, read); err != nil {
 			return nil, err
 		}
