@@ -116,8 +116,7 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 		probe := steps.Check(func(ctx context.Context) error { return c.ProbeDHCP(ctx, l.Name, n.hasOwnMACs()) })
 		list = []steps.Step{probe, c.createStep(n)}
 	case r.leavesSubnetOpen():
-		list = []steps.Step{c.createStep(n.withoutSubnet())}
-		hasSubnet = false
+		list = []steps.Step{c.probeThroughPlugin(n), c.createStep(n)}
 	}
 	err = c.run(ctx, n, list...)
 	if err != nil && !c.olderPlugin && strings.Contains(err.Error(), `option "`+record.OptionFollowRouter) {

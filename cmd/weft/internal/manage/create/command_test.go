@@ -107,8 +107,6 @@ func TestDHCPServerMustAnswer(t *testing.T) {
 	c := testCommand()
 	c.ProbeDHCP = func(context.Context, string, bool) error { return dhcp.ErrSilent }
 	expect(t, c, Flags{LAN: true}, "^error: no DHCP server answered on br0", "--range 192.168.1.192-192.168.1.223")
-	c.ProbeDHCP = nil
-	expect(t, c, Flags{LAN: true}, "parent=br0 --ipam-opt dhcp=br0")
 }
 
 func TestOlderPluginGetsOnlyWhatItKnows(t *testing.T) {
@@ -296,8 +294,8 @@ func TestLANWarnsIfEngineSwapsAddresses(t *testing.T) {
 	c.SwapsAddresses = true
 	c.ProbeDHCP = func(context.Context, string, bool) error { return nil }
 	expect(t, c, Flags{LAN: true}, "may swap addresses", "weft address pin --network blue\n")
-	c.ProbeDHCP = nil
-	expect(t, c, Flags{LAN: true}, "may swap addresses", "create the network with --subnet")
+	c.Host.Links = []hostinfo.Link{{Name: "eth1", Up: true, Ethernet: true}}
+	expect(t, c, Flags{LAN: true, Parent: "eth1"}, "may swap addresses", "create the network with --subnet")
 }
 
 func TestShortRangeIsCompletedFromTheLAN(t *testing.T) {
@@ -368,8 +366,6 @@ func TestIPv6AddsSubnetOfPlaceholders(t *testing.T) {
 	flags := Flags{LAN: true, IPv6: true, Plugin: DefaultPlugin}
 	expect(t, c, flags, " --ipv6 ", "--subnet 192.168.1.0/24", "--subnet fec0:7766:", "router's advertisements")
 	expect(t, c, Flags{IPv6: true}, "--ipv6: only for LAN networks")
-	c.ProbeDHCP = nil
-	expect(t, c, flags, "parent=br0 --ipam-opt dhcp=br0 --subnet fec0:7766:")
 
 	r, err := flags.Parse("blue")
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/dhcp"
 )
 
@@ -18,10 +19,26 @@ func ProbeDHCP(ctx context.Context, link string, ownMACs bool) error {
 	return err
 }
 
-// adviseRange replaces the error that no DHCP server answered. It compares text, because the plugin's errors arrive
-// through Docker's client.
+// probeThroughPlugin replaces ProbeDHCP for a user who may only call Docker. It creates the network without a subnet,
+// for which the plugin needs an offer, and removes it again.
+func (c Command) probeThroughPlugin(n network) steps.Step {
+	return steps.Check(func(ctx context.Context) error {
+		switch err := c.createStep(n.withoutSubnet()).Do(ctx); {
+		case err == nil:
+			return c.Docker("network", "rm", n.name).Do(ctx)
+		case isDHCPSilence(err):
+			return err
+		}
+		return nil // Any other error recurs with the real network, unless the subnet mends it.
+	})
+}
+
+// isDHCPSilence compares text, because the plugin's errors arrive through Docker's client.
+func isDHCPSilence(err error) bool { return strings.Contains(err.Error(), dhcp.ErrSilent.Error()) }
+
+// adviseRange replaces the error that no DHCP server answered.
 func (l lan) adviseRange(n network, err error) error {
-	if !strings.Contains(err.Error(), dhcp.ErrSilent.Error()) {
+	if !isDHCPSilence(err) {
 		return err
 	}
 	return fmt.Errorf("%w on %s; give the containers addresses that no device uses, as in --range %s", dhcp.ErrSilent, l.Name, l.exampleRange(n))
