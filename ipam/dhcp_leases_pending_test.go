@@ -97,3 +97,14 @@ func TestRefusedAddressWithChosenMACCostsNoIdleLease(t *testing.T) {
 	}
 	l.wantAtServer(firstLeased)
 }
+
+func TestGatewayAddressIsRefusedWithoutDHCPRequest(t *testing.T) {
+	const router = "10.77.0.1"
+	l, server := newPendingHost(t)
+	l.do("gw " + leasedPool + " " + router)
+	before := server.requests.Load()
+	l.startContainer("nas", router, "error: address 10.77.0.1 is the gateway of pool 10.77.0.0/24; choose another")
+	if n := server.requests.Load() - before; n > 0 {
+		t.Errorf("%d requests to the server", n)
+	}
+}

@@ -192,8 +192,12 @@ func (lan *lanRecords) addHolders(p *pool, q *leaseRequest) {
 			lan.denials[a] = fmt.Errorf("address %s of pool %s is pinned for %s; choose another, or run `weft address forget %[1]s`", a, p.Prefix, pin.Name)
 		}
 	}
-	// A static address has no lease. The request's own pool refuses it when it is assigned.
-	if a := q.rules.Fixed(); p != q.pool && p.Prefix.Contains(a) && p.Taken(a) && p.leases.At(a) == nil && p.busy[a] == nil {
+	switch a := q.rules.Fixed(); {
+	case p.IsGateway(a):
+		lan.InUse[a] = true
+		lan.denials[a] = fmt.Errorf("address %s is the gateway of pool %s; choose another", a, p.Prefix)
+	case p != q.pool && p.Prefix.Contains(a) && p.Taken(a) && p.leases.At(a) == nil && p.busy[a] == nil:
+		// A static address has no lease. The request's own pool refuses it when it is assigned.
 		lan.InUse[a] = true
 		lan.denials[a] = fmt.Errorf("address %s of pool %s is in use in another network on %s; choose another", a, p.Prefix, p.DHCP())
 	}
