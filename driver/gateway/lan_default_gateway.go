@@ -179,25 +179,27 @@ func (l LAN) refuseAutomatic(n record.Network, s record.Subnet, typed bool) erro
 	if !automatic {
 		return nil
 	}
-	gateway := "ADDRESS, that of the LAN's router"
+	gateway := "ADDRESS (the LAN's router)"
 	router := l.router(lan)
 	if router.IsValid() {
 		gateway = router.String()
 	}
-	lease := fmt.Sprintf(", or for addresses from the LAN's DHCP server, --ipam-driver weft:latest --ipam-opt dhcp=%s", l.Name)
+	source := fmt.Sprintf(" and an --ip-range that no DHCP server uses, or for leases, --ipam-driver weft:latest --ipam-opt dhcp=%s", l.Name)
 	if ours {
-		lease += " (Compose 2.0 to 5.5.0 drops ipam: options)"
+		source += " (Compose 2.0 to 5.5.0 drops ipam: options)"
 	}
 	if l.Traits.Parent {
-		return fmt.Errorf("subnet %s was chosen automatically, but parent %s is in %s; add --subnet %s --gateway %s%s",
-			s.Pool, l.Name, lan, lan, gateway, lease)
+		// The command comes first: whoever adds only the subnet gets addresses that the router leases to others.
+		return fmt.Errorf("use `weft network create NAME --lan --parent %s -o mode=%s`, and in Compose `external: true`: "+
+			"subnet %s was chosen automatically, but parent %s is in %s; or add --subnet %s --gateway %s%s",
+			l.Name, n.Mode, s.Pool, l.Name, lan, lan, gateway, source)
 	}
 	if !router.IsValid() { // without a router on the bridge, the host itself is the gateway
-		gateway, lease = l.hostAddr(lan).String(), ""
+		gateway, source = l.hostAddr(lan).String(), ""
 	}
 	// Suggest weft's IPAM, which probes addresses. The engine's IPAM rejects a second network with the same subnet.
 	return fmt.Errorf("subnet %s was chosen automatically, but bridge %s is in %s; add --ipam-driver weft:latest --subnet %s --gateway %s%s",
-		s.Pool, l.Name, lan, lan, gateway, lease)
+		s.Pool, l.Name, lan, lan, gateway, source)
 }
 
 // overlaps reports whether one of the host's subnets on the link overlaps with p.

@@ -333,6 +333,9 @@ func ParseNetworkOptions(raw map[string]any, modes []string, mode string) (Netwo
 	if typed {
 		n.Mode = input.Keyword(m)
 	}
+	if n.Mode == "lan" {
+		return n, fmt.Errorf("%s: lan is a flag of that command, not a mode", lanHint)
+	}
 	if !slices.Contains(modes, n.Mode) {
 		return n, fmt.Errorf("option mode: %w", explained(m, notAChoice("a mode", n.Mode, slices.Sorted(slices.Values(modes)))))
 	}

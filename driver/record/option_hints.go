@@ -33,6 +33,9 @@ var optionHints = map[string]string{
 const noRatesHint = "needs mode bridge or overlay: with macvlan and ipvlan, only the container itself could limit or mark its packets; " +
 	"remove it, or use -o bridge= with a bridge on the LAN"
 
+// lanHint begins the error for those who write the command's flag --lan as an option or a mode.
+const lanHint = "use `weft network create NAME --lan`, and in Compose `external: true`"
+
 // addressOptions are the IPAM options.
 var addressOptions = []string{
 	"dhcp", "space", "tenant", "range", "quarantine", "keep", "reserve", "client_id",
@@ -50,6 +53,8 @@ func misplaced(key, value string) string {
 	switch where := optionHints[name]; {
 	case name == "ip_range" && input.IsRange(value):
 		return fmt.Sprintf("option %s is not for the driver; use --ipam-driver weft:latest --ipam-opt range=%s", Clip(key), Clip(value))
+	case name == "lan":
+		return lanHint + ": lan is a flag of that command, not an option"
 	case where != "":
 		return fmt.Sprintf("option %s %s", Clip(key), where)
 	case slices.Contains(addressOptions, word):

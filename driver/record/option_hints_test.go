@@ -28,6 +28,8 @@ func TestMisplacedOptionErrorSaysWhereItBelongs(t *testing.T) {
 		{"hostname=none", "--ipam-opt hostname=none ("},
 		{"reserve.db=10.1.0.5", "option reserve.db is an --ipam-opt"},
 		{"mode=mcvlan", `option mode: "mcvlan" is not a mode; did you mean "macvlan"? valid are bridge, ipvlan, macvlan, overlay`},
+		{"mode=lan", "use `weft network create NAME --lan`, and in Compose `external: true`: lan is a flag of that command, not a mode"},
+		{"lan=true", "use `weft network create NAME --lan`, and in Compose `external: true`: lan is a flag of that command, not an option"},
 		{"mode=host", `option mode: "host" is not a mode; valid are bridge, ipvlan, macvlan, overlay`},
 		{"mode=mcvlan", `did you mean "macvlan"?`},
 		{"mode=macvlan,macvlan_mode=privat",
