@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
-// checkLostIPAMOptions finds networks whose IPAM options have not reached weft.
+// checkLostIPAMOptions finds networks whose IPAM options have not reached weft, or that need one.
 func checkLostIPAMOptions(f Facts) (list []health.Finding) {
 	if f.Engine == nil {
 		return nil
@@ -27,8 +27,13 @@ func checkLostIPAMOptions(f Facts) (list []health.Finding) {
 				finding := health.IPAMOptionsIgnored.Of("network "+n.Name, "%s", keys)
 				list = append(list, finding.Doing("create the network again with --ipam-driver %s", driver))
 			}
+			if n.IPAM.Driver != driver {
+				continue
+			}
 			version := n.Labels.ComposeVersion
-			if n.IPAM.Driver == driver && compose.DropsIPAMOptions(version) && assignsWholeLAN(p, n) {
+			if a := f.overlappingLease(p, n); a.IsValid() {
+				list = append(list, health.DHCPOverlap.Of("network "+n.Name, "the server has assigned %s", a))
+			} else if compose.DropsIPAMOptions(version) && assignsWholeLAN(p, n) {
 				list = append(list, health.IPAMOptionsDropped.Of("network "+n.Name, "Compose %s", version))
 			}
 		}

@@ -133,6 +133,9 @@ const (
 	IPAMOptionsDropped Code = "ipam-options-dropped"
 )
 
+// DHCPOverlap is the finding of `weft doctor` about a LAN network that has neither leases nor a range.
+const DHCPOverlap Code = "dhcp-overlap"
+
 // IPv6LeaseMissing is the finding of `weft doctor` about a container that has started without its DHCPv6 lease.
 const IPv6LeaseMissing Code = "lease-missing"
 
@@ -275,7 +278,12 @@ var kinds = map[Code]Kind{
 	IPAMOptionsDropped: {
 		Severity: Note, Title: "a LAN network was created by a version of Compose that drops `ipam: options`",
 		Follows: "weft chooses addresses from the whole subnet, also those that a DHCP server assigns",
-		Do:      "set ip_range; for `ipam: options`, use Compose 5.5.1 or later, or docker network create and `external: true`",
+		Do:      "use weft network create NAME --lan and `external: true`; or set ip_range, or use Compose 5.5.1 or later",
+	},
+	DHCPOverlap: {
+		Severity: Warning, Title: "weft chooses addresses from a whole LAN that has a DHCP server",
+		Follows: "containers have no leases, so the server may give their addresses to other devices",
+		Do:      "replace the network: weft network create NAME --lan, and in Compose `external: true`; or give it a range that the server does not use",
 	},
 	DenyUnmatched: {
 		Severity: Warning, Title: "a deny rule names a group that no container has",

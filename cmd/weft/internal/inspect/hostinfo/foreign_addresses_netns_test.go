@@ -35,6 +35,9 @@ func TestForeignListsOnlyWhatOthersAddedToOwnLinks(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, l := range topology.Links {
+		if expires := l.Name == "eth0" || l.Name == "wfb1"; l.Lease.IsValid() != expires {
+			t.Errorf("%s has the lease %s", l.Name, l.Lease)
+		}
 		if !slices.Equal(l.Foreign, want[l.Name]) {
 			t.Errorf("%s has %q, want %q", l.Name, l.Foreign, want[l.Name])
 		}

@@ -58,6 +58,8 @@ type Link struct {
 	PortOf     string // the bridge or bond of which the link is a port
 	Card       string // the link below a macvlan or ipvlan, unless that is in another namespace
 	Addrs      []netip.Prefix
+	// Lease is an IPv4 address that expires, as those of DHCP clients do, or zero.
+	Lease netip.Addr
 	// FilteredBy is the routing table that leads away from the link's neighbors while rp_filter is strict, or 0.
 	FilteredBy int
 	// ARPByPlugin is set for a link of weft's with a /32 for which arp_ignore keeps the kernel from replying.
@@ -139,6 +141,9 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 		for _, p := range addrs {
 			if ip, ok := prefix(p.IPNet); ok && p.LinkIndex == a.Index {
 				x.Addrs = append(x.Addrs, ip)
+				if ip.Addr().Is4() && p.Flags&unix.IFA_F_PERMANENT == 0 {
+					x.Lease = ip.Addr()
+				}
 				if x.Ours && foreignAddress(x.Kind, ip, p.Flags) {
 					x.Foreign = append(x.Foreign, "the address "+ip.String())
 				}

@@ -1,0 +1,50 @@
+package doctor
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+func TestWholeLANWithDHCPServerIsReported(t *testing.T) {
+	lease := netip.MustParseAddr("192.168.1.101")
+	option := func(key, value string) func(*Facts) {
+		return func(f *Facts) { f.Engine.Networks[0].IPAM.Options = map[string]string{key: value} }
+	}
+	for name, c := range map[string]struct {
+		change func(*Facts)
+		warns  bool
+	}{
+		"the host's lease":    {func(*Facts) {}, true},
+		"in place of a note":  {func(f *Facts) { f.Engine.Networks[0].Labels.ComposeVersion = "2.26.1" }, true},
+		"a shim's lease":      {func(f *Facts) { f.Host.Links[0] = link{Name: "shim", Card: "eth0", Lease: lease} }, true},
+		"an unrelated option": {option("keep", "1h"), true},
+		"an offer": {func(f *Facts) {
+			f.Host.Links = nil
+			f.Plugins[0].Servers = map[string][]dhcp.Server{"eth0": {{Offered: netip.PrefixFrom(lease, 24)}}}
+		}, true},
+		"leases":         {option("dhcp", "eth0"), false},
+		"a range":        {option("range", "192.168.1.200-220"), false},
+		"--ip-range":     {func(f *Facts) { f.Engine.Networks[0].IPAM.Config[0].IPRange = "192.168.1.224/28" }, false},
+		"another subnet": {func(f *Facts) { f.Engine.Networks[0].IPAM.Config[0].Subnet = "192.168.2.0/24" }, false},
+		"another link":   {func(f *Facts) { f.Host.Links[0].Name = "eth1" }, false},
+		"no lease":       {func(f *Facts) { f.Host.Links[0].Lease = netip.Addr{} }, false},
+	} {
+		n := engine.Network{ID: "n", Name: "lan", Driver: "weft"}
+		n.IPAM.Driver = "weft"
+		n.IPAM.Config = []engine.Subnet{{Subnet: "192.168.1.0/24"}}
+		p := Plugin{Settings: map[string]string{"socket": "/run/weft.sock"}}
+		p.Networks = []status.Network{{ID: "n", Mode: "macvlan", Link: "eth0"}}
+		f := Facts{Plugins: []Plugin{p}, Engine: &engine.Engine{Networks: []engine.Network{n}}}
+		f.Host.Links = []link{{Name: "eth0", Lease: lease}}
+		c.change(&f)
+		got := checkLostIPAMOptions(f)
+		if warns := len(got) == 1 && got[0].Code == health.DHCPOverlap; warns != c.warns {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
