@@ -35,6 +35,7 @@ func TestDocsYAMLBlocksComeFromTestedExamples(t *testing.T) {
 	for _, name := range []string{"dhcp.yaml", "reservations.yaml", "space.yaml"} {
 		examples += "\n" + plain(read(t, "../e2e/testdata/ipam-options/"+name))
 	}
+	examples += "\n" + plain(read(t, "guides/pihole.md")) // TestPiholeGuideCommandsWork runs the page itself.
 	block := regexp.MustCompile("(?ms)^```ya?ml\n(.*?)^```")
 	blocks := 0
 	for page, text := range pages(t) {
