@@ -287,7 +287,7 @@ func (c Command) report(n network, lines ...string) error {
 		}
 		run += " --dns " + n.gateway.String()
 	}
-	for _, line := range append(lines, "Start a container, and see its address:", run+" nginx", "  weft ps") {
+	for _, line := range append(lines, "Start a container, and see its address:", run+" nginx", "  "+c.Sudo+"weft ps") {
 		if _, err := fmt.Fprintln(c.Runner.Out, terminal.Printable(line)); err != nil {
 			return err
 		}

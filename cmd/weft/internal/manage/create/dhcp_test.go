@@ -33,12 +33,13 @@ func TestUserWithoutRootGetsSameLANNetwork(t *testing.T) {
 	ofRoot := network
 
 	c.ProbeDHCP = nil
+	c.Sudo = "sudo "
 	for _, tc := range []struct {
 		withoutSubnet error
 		says          string
 		want          []string
 	}{
-		{nil, "Created blue", ofRoot},
+		{nil, "  sudo weft ps", ofRoot},
 		{errors.New("an offer without the LAN's mask"), "Created blue", ofRoot},
 		{dhcp.ErrSilent, "--range 192.168.1.192-192.168.1.223", nil},
 	} {
