@@ -94,6 +94,7 @@ func TestNewDiskInSameBoardKeepsRouterReservation(t *testing.T) {
 }
 
 func TestDoctorTakesIdentityBackAfterDiskMoved(t *testing.T) {
+	harness.OnlyNightly(t, "a disk that moves with its containers")
 	t.Parallel()
 	s := newHomeServer(t, raspberryPi)
 	s.deploy(t)
@@ -116,7 +117,8 @@ func TestDoctorTakesIdentityBackAfterDiskMoved(t *testing.T) {
 }
 
 // The new host's interface has another name. The user adopts the identity late, when containers already run.
-func TestManualBacksUpAndReplacesHost(t *testing.T) {
+func TestIdentityFileBringsRouterReservationToNewHost(t *testing.T) {
+	harness.OnlyNightly(t, "a new host with only the identity of the old one")
 	t.Parallel()
 	const page, fixed = "../docs/install.md", "198.51.100.170"
 	named := harness.Suite.Version.Major >= 29 // Earlier engines send no names, so the file has only the DUID.

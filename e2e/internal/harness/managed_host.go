@@ -181,11 +181,14 @@ func (h *ManagedHost) Address(tb testing.TB) string {
 	return h.Eventually(tb, `ip -4 address show dev eth0 | grep -oP 'inet \K198[0-9.]+'`)
 }
 
+// Home returns the path at which the test process finds the host's /root.
+func (h *ManagedHost) Home() string { return filepath.Join("/proc", h.systemd, "root/root") }
+
 // Unpack puts a bundle, such as Suite.Bundle, in /root/weft-plugin.
 func (h *ManagedHost) Unpack(tb testing.TB, bundle string) {
 	tb.Helper()
 	h.Must(tb, "rm -rf weft-plugin")
-	if _, err := Output(exec.Command("cp", "-a", bundle+"/.", filepath.Join("/proc", h.systemd, "root/root/weft-plugin"))); err != nil {
+	if _, err := Output(exec.Command("cp", "-a", bundle+"/.", filepath.Join(h.Home(), "weft-plugin"))); err != nil {
 		tb.Fatal(err)
 	}
 }
