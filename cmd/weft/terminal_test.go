@@ -146,7 +146,9 @@ func (l *homeLab) serve(t *testing.T) (p program, socketFlag string) {
 		}
 		attachments[name][names[e.Network]] = object{"NetworkID": e.Network, "EndpointID": e.ID, "IPAddress": e.Addrs[0].Addr()}
 	}
-	containers[0]["Status"] = "Up 2 days (unhealthy)"
+	if len(containers) > 0 {
+		containers[0]["Status"] = "Up 2 days (unhealthy)"
+	}
 	replies := object{"/version": object{"Version": "29.0.0"}, "/networks": networks, "/containers/json": containers}
 	p = programWithEngine(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _ = json.NewEncoder(w).Encode(replies[r.URL.Path]) }))
 	p.now = func() time.Time { return at }
@@ -234,5 +236,26 @@ func TestWideAndJSONIgnoreTerminal(t *testing.T) {
 	}
 	if code, _, errs := runProgram(t, p, "ps", "-o", "long"); code != 2 || !strings.Contains(errs, "choose from wide, json") {
 		t.Errorf("an unknown format: exit %d, %s", code, errs)
+	}
+}
+
+func TestNarrowTerminalGetsNoControlCharacters(t *testing.T) {
+	const escape = "\x1b[2J"
+	odd := newHomeLab()
+	odd.Networks[0].Name += escape
+	odd.Endpoints[0].Container += escape
+	odd.Cluster.Peers[0].Name += escape
+	empty := &homeLab{Host: hoststatus.Empty()}
+	empty.Phase = hoststatus.Serving
+	for _, lab := range []*homeLab{odd, empty} {
+		p, socket := lab.serve(t)
+		for _, command := range []string{"ps", "status", "status " + strings.Join(hoststatus.Sections, " ")} {
+			for _, width := range []int{1, 20, 80} {
+				code, out := runOnTerminal(t, p, width, append(strings.Fields(command), socket)...)
+				if code > 1 || out == "" || strings.Contains(out, escape) {
+					t.Errorf("weft %s at %d columns: exit %d, %q", command, width, code, out)
+				}
+			}
+		}
 	}
 }

@@ -73,3 +73,32 @@ func TestWrapKeepsCommandOnOneLine(t *testing.T) {
 		}
 	}
 }
+
+func TestWrapNeverBreaksCommand(t *testing.T) {
+	for _, command := range []string{
+		"weft network antispoof monitoring_default on",
+		"sudo weft network update shop -o 'egress_allow=a.example, b.example'",
+		"docker restart web db && docker service update --force app",
+		"`weft identity adopt 00:04:ab`",
+		"`external: true`",
+	} {
+		for width := 1; width < 120; width++ {
+			text := Wrap("  do: weft cannot mend the host's settings unless you type "+command+", and wait", width)
+			if !strings.Contains(text, command) {
+				t.Fatalf("%d columns: the command is broken:\n%s", width, text)
+			}
+			for line := range strings.SplitSeq(text, "\n") {
+				if words := strings.Trim(line, " ,"); len(line) > width && words != command && strings.Contains(words, " ") {
+					t.Fatalf("%d columns: %q is too long", width, line)
+				}
+			}
+		}
+	}
+}
+
+func TestTableKeepsTextBeforeLineBreak(t *testing.T) {
+	const want = "NAME   MODE\na b c  bridge\n"
+	if got := Table([][]string{{"NAME", "MODE"}, {"a\nb\tc", "bridge"}}, 80); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

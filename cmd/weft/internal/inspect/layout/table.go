@@ -38,14 +38,17 @@ func Table(rows [][]string, width int, optional ...string) string {
 	return b.String()
 }
 
-// List formats a list as a cell. The names of networks may contain tabs and line breaks.
+// List formats a list as a cell.
 func List[T any](list []T) string {
 	var texts []string
 	for _, v := range list {
-		texts = append(texts, strings.Join(strings.Fields(fmt.Sprint(v)), " "))
+		texts = append(texts, oneLine(fmt.Sprint(v)))
 	}
 	return terminal.OrDash(strings.Join(texts, ", "))
 }
+
+// oneLine replaces tabs and line breaks, which the names and options of networks may contain.
+func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // Fits reports whether one line has room for the first item of every cell. Items are separated by ", ".
 func Fits(rows [][]string, width int) bool {
@@ -184,7 +187,7 @@ func placeCells(row []string, widths []int, width int) (lines []string) {
 	top := 0 // No cell begins above the one before it.
 	for i, cell := range row {
 		y := top
-		for n, text := range breakLine(cell, widths[i]) {
+		for n, text := range breakLine(oneLine(cell), widths[i]) {
 			text = strings.TrimSuffix(text, ",")
 			x := max(0, min(left, width-length(text)))
 			for y < len(lines) && length(lines[y])+gap > x {

@@ -22,15 +22,24 @@ func Wrap(text string, width int) string {
 }
 
 // phrase matches an item of a list, or a part of a sentence up to its punctuation.
-var phrase = regexp.MustCompile(`.+?(?:[,;:] |$)`)
+var phrase = regexp.MustCompile(`(?:` + backquoted + `| '[^']*'|.)+?(?:[,;:] |$)`)
 
-// breakLine breaks text between phrases, so that a suggested command stays on one line. Only a phrase that is longer
-// than width is broken between words.
+const (
+	backquoted = "`[^`]*`"
+	// commandStart names weft's subcommands, because sentences begin with "weft" too.
+	commandStart = `(?:sudo|docker|ip|sysctl|weft (?:address|cluster|install|migrate|network|policy|publish|secret|set|unpublish)) `
+)
+
+// wordOrCommand matches the parts of a phrase. A command without backquotes extends to the end of the phrase.
+var wordOrCommand = regexp.MustCompile(commandStart + `.*\S|(?:` + backquoted + `|\S)+`)
+
+// breakLine breaks text between phrases. Only a phrase that is longer than width is broken between words. A command is
+// never broken: the shell would run its first line when it is pasted.
 func breakLine(text string, width int) (lines []string) {
 	for _, p := range phrase.FindAllString(text, -1) {
 		parts := []string{strings.TrimSpace(p)}
 		if length(parts[0]) > width {
-			parts = strings.Fields(p)
+			parts = wordOrCommand.FindAllString(p, -1)
 		}
 		for _, part := range parts {
 			last := len(lines) - 1
