@@ -81,6 +81,21 @@ func useSizes(b *browser) {
 	}
 }
 
+// useSearch looks for "db" on a host that also has it in an ID, an interface, a MAC address and an IPv6 address.
+func useSearch(b *browser) {
+	s := homeServer(6)
+	s.Endpoints[1].ID = "12db5678" + s.Endpoints[1].ID[8:]
+	s.Endpoints[2].Link = "wfv0000db000"
+	s.Endpoints[3].MAC[4] = 0xdb
+	b.open(s.config(), "")
+	for _, word := range []string{"db", "12db", "2001:db8", s.Endpoints[3].MAC.String()} {
+		b.eval(fmt.Sprintf("Object.assign(document.querySelector('#search'), {value: %q}).dispatchEvent(new Event('input'))", word))
+		if got := b.text("#matches"); got != "1" {
+			b.t.Errorf("%s has %s matches, want 1", word, got)
+		}
+	}
+}
+
 func checkContainerTable(b *browser, containers int) {
 	b.t.Helper()
 	b.has("#endpoints tbody tr", "adguard", "192.168.178.2", "fe7a:d204", "10 days left", "macvlan 192.168.178.0/24")

@@ -75,7 +75,7 @@ func (b *browser) has(selector string, want ...string) {
 func TestPageWorksInChromium(t *testing.T) {
 	b := browse(t)
 	for name, use := range map[string]func(*browser){
-		"use": use, "markup": useMarkup, "token": useToken, "big": useBig, "sizes": useSizes,
+		"use": use, "markup": useMarkup, "token": useToken, "big": useBig, "sizes": useSizes, "search": useSearch,
 	} {
 		t.Run(name, func(t *testing.T) {
 			b.t, b.consoleErrors = t, nil

@@ -129,6 +129,9 @@ function select(id, act) {
   else $('list').querySelector('[aria-selected=true]')?.scrollIntoView({block: 'nearest'});
 }
 
+// IDs, MAC addresses and IPv6 addresses contain short words such as "db" by chance.
+const hexadecimal = /[0-9a-f]{9,}|([0-9a-f]{0,4}:){2,}[0-9a-f]*/g, shortWord = /^\w{1,3}$/;
+
 // search returns the items that match what is typed, and those that lead to them.
 function search(picture) {
   const words = $('search').value.trim().toLowerCase().split(/\s+/).filter(Boolean);
@@ -137,7 +140,8 @@ function search(picture) {
   let hits = 0;
   for (const i of [...picture.endpoints, ...picture.networks, ...picture.hosts]) {
     const text = [i.name, i.id, i.state, i.mode, i.mac, ...i.addresses ?? [], ...i.facts.map(f => f[1])].join(' ').toLowerCase();
-    if (!words.every(w => text.includes(w))) continue;
+    const plain = [i.name, text.replace(hexadecimal, ' ')].join(' ').toLowerCase();
+    if (!words.every(w => (shortWord.test(w) ? plain : text).includes(w))) continue;
     items.add(i.id);
     hits++;
   }
