@@ -57,7 +57,8 @@ weft-ipam: ## build the address server as build/weft-ipam; ARCH=arm64 builds bui
 plugin: build ## build the folder for `docker plugin create`, build/plugin; ARCH=arm64 builds build/plugin-arm64
 	VERSION='$(VERSION)' hack/plugin.sh $(BUNDLE) $(ARCH) $(BINARY)
 	mkdir -p $(BUNDLE)/share/{man/man8,bash-completion/completions,zsh/site-functions,fish/vendor_completions.d}
-	GOARCH= $(GO) run -tags=nosystemd,grpcnotrace,man -ldflags "-s -w -X main.version=$(VERSION)" ./cmd/weft man $(BUNDLE)/share
+	GOARCH= $(GO) build -tags=nosystemd,grpcnotrace,man -ldflags "-s -w -X main.version=$(VERSION)" -o build/weft-man ./cmd/weft
+	build/weft-man man $(BUNDLE)/share # go run fails where /tmp is mounted with noexec
 
 bundle: plugin ## pack the plugin for installation, as build/weft-plugin-VERSION-ARCH.tar.gz
 	rm -f build/weft-plugin-*.tar.gz
