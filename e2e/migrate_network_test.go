@@ -119,7 +119,7 @@ func TestMigrateNetworkKeepsContainersThroughKillAndUndo(t *testing.T) {
 	h.migrate(t, "--network lan --yes", "weft migrate --network proxy", "exit status 1")
 	h.migrate(t, "--network proxy --yes", "did not finish", "www", "8080", "now uses weft")
 	h.migrate(t, "--network proxy --yes --egress engine", "Nothing to do")
-	h.migrate(t, "--network proxy --yes --egress driver", "with egress=engine", "--undo", "exit status 1")
+	h.migrate(t, "--network proxy --yes --egress driver", "weft network update proxy -o egress=driver", "exit status 1")
 	h.checkSettings(t, before, "proxy", "lan")
 	if ports := h.docker(t, "port web"); !strings.Contains(ports, "8080") {
 		t.Errorf("Docker knows the ports %q", ports)
@@ -128,8 +128,10 @@ func TestMigrateNetworkKeepsContainersThroughKillAndUndo(t *testing.T) {
 	h.docker(t, "create --name ignored --network lan -p 8053:80 "+harness.Image)
 	h.migrate(t, "--network lan --yes", "Opens: ignored", "nothing was changed")
 	h.docker(t, "rm ignored")
-	h.migrate(t, "--network lan --yes", "now uses weft")
+	h.migrate(t, "--network lan --yes", "now uses weft", "weft network update lan -o host_access=true")
 	h.migrate(t, "--network lan --yes", "Nothing to do")
+	h.weft(t, "network update lan -o host_access=true --yes", "is updated")
+	e.Sees(t, e.Machine, sharedLANFixed+":80", "dns")
 	if !composeUsesID {
 		h.compose(t, "up", "-d")
 	}

@@ -34,10 +34,12 @@ that: docker compose -f skips an override. Without it, your Compose files do not
 an override already, weft writes compose.weft.yaml, and adds a line with COMPOSE_FILE to .env.
 
 With --network, weft moves one bridge, macvlan or ipvlan network that no project owns, such as an
-external one. It restarts the network's containers, recreates none, and edits no file.`,
+external one. It restarts the network's containers, recreates none, and edits no file. -o gives
+the network further options.`,
 		Example: `  sudo weft migrate --in-place
   sudo weft migrate -f prod.yaml -p shop --yes
   sudo weft migrate --network proxy
+  sudo weft migrate --network lan -o host_access=true
   sudo weft migrate --undo`,
 		Args: noMigrateArgs,
 	}
@@ -50,6 +52,7 @@ external one. It restarts the network's containers, recreates none, and edits no
 	flags.BoolVar(&o.Undo, "undo", false, "go back to Docker's drivers, and remove weft's lines or override")
 	flags.BoolVar(&o.InPlace, "in-place", false, "edit the project's own Compose file instead of writing an override")
 	networks := flags.StringArray("network", nil, "move the network with this `name` instead of a project")
+	options := flags.StringArrayP("opt", "o", nil, "with --network: set an option of the network, `KEY=VALUE`")
 	egress := flags.String("egress", "", "`who` publishes ports: engine (default with Traefik or nginx-proxy) or driver")
 	yes := flags.BoolP("yes", "y", false, "recreate or restart the containers without asking")
 	pluginName := p.localPluginFlag(c)
@@ -57,6 +60,10 @@ external one. It restarts the network's containers, recreates none, and edits no
 	newRunner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if err := checkNetworkFlag(c, *networks); err != nil {
+			return err
+		}
+		changes, err := parseMoveOptions(c, *options, o.Undo)
+		if err != nil {
 			return err
 		}
 		o.Wait, o.Egress = *wait, input.Keyword(*egress)
@@ -88,7 +95,7 @@ external one. It restarts the network's containers, recreates none, and edits no
 		o.Engine, o.EngineErr = o.Docker.ReadConfig(c.Context())
 		o.Endpoints = p.allEndpoints
 		if len(*networks) > 0 {
-			return p.migrateNetwork(c.Context(), (*networks)[0], o, newRunner(), *yes)
+			return p.migrateNetwork(c.Context(), moveRequest{network: (*networks)[0], changes: changes, yes: *yes}, o, newRunner())
 		}
 		plan, err := migrate.NewPlan(c.Context(), o)
 		if layout, ok := errors.AsType[migrate.LayoutError](err); ok {

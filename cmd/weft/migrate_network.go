@@ -3,6 +3,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -33,16 +35,48 @@ func checkNetworkFlag(c *cobra.Command, networks []string) error {
 	return nil
 }
 
-// migrateNetwork moves a network that no Compose project owns.
-func (p program) migrateNetwork(ctx context.Context, network string, o migrate.Options, runner steps.Runner, yes bool) error {
+// parseMoveOptions reads the values of -o.
+func parseMoveOptions(c *cobra.Command, list []string, undo bool) (changes netmove.Changes, err error) {
+	changes.Options, err = create.ParseOptions("-o", list)
+	switch {
+	case err != nil:
+		return changes, usageError{err}
+	case changes.IsZero():
+	case !c.Flags().Changed("network"):
+		return changes, usageErrorf("-o: only with --network; for a project, write the option under driver_opts after the move")
+	case undo:
+		return changes, usageErrorf("-o: sets weft's options, and --undo leaves weft; leave one of them out")
+	case changes.Options["egress"] != "" && c.Flags().Changed("egress"):
+		return changes, usageErrorf("-o egress and --egress: both set that option; leave one of them out")
+	}
+	return changes, nil
+}
+
+// moveRequest has the arguments of `weft migrate --network` or `weft network update`.
+type moveRequest struct {
+	network     string
+	changes     netmove.Changes
+	update, yes bool
+	socket      string // the plugin's admin socket, for an update
+}
+
+// migrateNetwork moves or updates a network that no Compose project owns.
+func (p program) migrateNetwork(ctx context.Context, r moveRequest, o migrate.Options, runner steps.Runner) error {
+	publish := func(ctx context.Context, words []string) error {
+		_, _, err := p.publishPorts(ctx, func() (string, error) { return r.socket, nil }, words)
+		return err
+	}
 	plan, err := netmove.NewPlan(ctx, netmove.Options{
-		Network: network, Driver: cmp.Or(o.Driver, o.Plugin, create.DefaultPlugin), Egress: o.Egress, Sudo: o.Sudo,
-		PluginNetworks: p.allNetworks,
+		Network: r.network, Driver: cmp.Or(o.Driver, o.Plugin, create.DefaultPlugin), Egress: o.Egress, Sudo: o.Sudo,
+		Changes: r.changes, Update: r.update, Socket: r.socket, Publish: publish, PluginNetworks: p.allNetworks,
 		Scope: compare.Scope{
 			Undo: o.Undo, Wait: o.Wait, Docker: o.Docker, Superuser: o.Superuser,
 			Engine: o.Engine, EngineErr: o.EngineErr, Endpoints: o.Endpoints,
 		},
 	})
+	if compose, ok := errors.AsType[netmove.ComposeError](err); ok {
+		p.printMigration(strings.Split(compose.Lines, "\n"))
+	}
 	if err != nil {
 		return err
 	}
@@ -52,12 +86,16 @@ func (p program) migrateNetwork(ctx context.Context, network string, o migrate.O
 		return nil
 	}
 	if plan.Opens() && !runner.DryRun {
-		if err := p.confirmOpening(ctx, yes); err != nil {
+		if err := p.confirmOpening(ctx, r.yes); err != nil {
 			return err
 		}
 	}
-	if !yes && !runner.DryRun {
-		if err := p.confirmAction(ctx, "Move the network?", "move the network"); err != nil {
+	question := "Move the network?"
+	if r.update {
+		question = "Update the network?"
+	}
+	if !r.yes && !runner.DryRun {
+		if err := p.confirmAction(ctx, question, plan.Verb()+" the network"); err != nil {
 			return err
 		}
 	}

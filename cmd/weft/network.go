@@ -25,7 +25,7 @@ func (p program) network() *cobra.Command {
 		RunE: func(c *cobra.Command, words []string) error {
 			return p.postAndPrint(c.Context(), find, admin.PathNetwork, words[0])
 		},
-	}, p.restore(socket), p.antispoof(socket), p.followRouter(socket), p.networkCreate(socket))
+	}, p.restore(socket), p.antispoof(socket), p.followRouter(socket), p.networkCreate(socket), p.networkUpdate(socket))
 	c.Args = func(_ *cobra.Command, words []string) error {
 		if len(words) > 0 && slices.Contains(dockerNetworkCommands, words[0]) {
 			return usageErrorf("network %s: Docker does that; type %s", words[0], steps.Line("docker network", words...))

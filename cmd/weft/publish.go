@@ -34,32 +34,9 @@ back whenever a container with this name starts on the network. Otherwise they e
 	}
 	find := p.socketFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
-		ctx := c.Context()
-		if _, err := publish.ParseMappings(words[1:]); err != nil {
-			return usageError{err}
-		}
-		e, err := p.queryEngine(ctx)
+		container, a, err := p.publishPorts(c.Context(), find, words)
 		if err != nil {
 			return err
-		}
-		container, err := findContainer(e, words[0])
-		if err != nil {
-			return err
-		}
-		req := portsRequest(e, container, words[1:])
-		switch {
-		case container.ID == "":
-			return fmt.Errorf("container %s: no such container; see docker ps", words[0])
-		case container.State.Status != "running" && container.State.Status != "paused":
-			return fmt.Errorf("container %s: not running; %s first", container.Name, remedy.Start(container.Name).Text("run "))
-		}
-		req.AutomaticPools = automaticPools(ctx, e, container)
-		var a publish.Answer
-		if err := p.post(ctx, find, admin.PathPublish, req, &a); err != nil {
-			return err
-		}
-		if err := addRoutes(ctx, e, container, a.Routes); err != nil {
-			return fmt.Errorf("container %s: the ports are published, but it cannot reply: %w; restart it, and repeat this command", container.Name, err)
 		}
 		until := "The ports close when the container stops: Docker does not tell the plugin its name. To keep them,\n" +
 			"run `weft install --docker-socket`, or use Docker 29 and weft's IPAM."
@@ -77,6 +54,36 @@ back whenever a container with this name starts on the network. Otherwise they e
 		return err
 	}
 	return c
+}
+
+// publishPorts publishes ports of a running container. words are the arguments of `weft publish`.
+func (p program) publishPorts(ctx context.Context, find func() (string, error), words []string) (container engine.Container, a publish.Answer, err error) {
+	if _, err := publish.ParseMappings(words[1:]); err != nil {
+		return container, a, usageError{err}
+	}
+	e, err := p.queryEngine(ctx)
+	if err != nil {
+		return container, a, err
+	}
+	container, err = findContainer(e, words[0])
+	if err != nil {
+		return container, a, err
+	}
+	req := portsRequest(e, container, words[1:])
+	switch {
+	case container.ID == "":
+		return container, a, fmt.Errorf("container %s: no such container; see docker ps", words[0])
+	case container.State.Status != "running" && container.State.Status != "paused":
+		return container, a, fmt.Errorf("container %s: not running; %s first", container.Name, remedy.Start(container.Name).Text("run "))
+	}
+	req.AutomaticPools = automaticPools(ctx, e, container)
+	if err := p.post(ctx, find, admin.PathPublish, req, &a); err != nil {
+		return container, a, err
+	}
+	if err := addRoutes(ctx, e, container, a.Routes); err != nil {
+		return container, a, fmt.Errorf("container %s: the ports are published, but it cannot reply: %w; restart it, and repeat this command", container.Name, err)
+	}
+	return container, a, nil
 }
 
 // unpublish implements `weft unpublish`.

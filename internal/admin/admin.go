@@ -46,6 +46,9 @@ const (
 	PathDrain = "/v1/drain"
 	// PathAntispoof turns a network's source address check on or off.
 	PathAntispoof = "/v1/network/antispoof"
+	// PathExport and PathImport hand the state of a network to its successor.
+	PathExport = "/v1/network/export"
+	PathImport = "/v1/network/import"
 	// PathFollowRouter decides whether a network takes a new router of its LAN, and PathCheckRouter looks for one.
 	PathFollowRouter = "/v1/network/follow-router"
 	PathCheckRouter  = "/v1/network/check-router"

@@ -21,7 +21,11 @@ func (f *Facts) readUnfinishedMoves() {
 func checkUnfinishedMoves(f Facts) (list []health.Finding) {
 	for _, move := range f.unfinishedMoves {
 		finding := health.MoveUnfinished.Of("network "+move.Network, "its move to %s was interrupted, or is still running", move.Destination)
-		list = append(list, finding.Doing("%s; or, to go back: %s", move.Finish, move.Reverse))
+		advice := move.Finish
+		if move.Reverse != "" {
+			advice += "; or, to go back: " + move.Reverse
+		}
+		list = append(list, finding.Doing("%s", advice))
 	}
 	return list
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -54,7 +55,7 @@ func (n Network) Mode() string {
 	if n.BuiltIn() {
 		return n.Driver
 	}
-	return cmp.Or(n.Options["mode"], "bridge")
+	return cmp.Or(input.Keyword(n.Options["mode"]), "bridge")
 }
 
 // Egress returns who gives the containers a gateway: driver, engine or none.
@@ -63,7 +64,7 @@ func (n Network) Egress() string {
 	case n.Internal, n.Mode() == "macvlan" && n.Options["parent"] == "":
 		return "none"
 	case !n.BuiltIn() && n.Options["egress"] != "":
-		return n.Options["egress"]
+		return input.Keyword(n.Options["egress"])
 	case n.Mode() == "overlay":
 		return "engine"
 	}

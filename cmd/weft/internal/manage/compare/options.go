@@ -72,6 +72,12 @@ func settingChanges(name string, old, now Network) (list []Change) {
 	return list
 }
 
+// IsOptionNote reports whether a line of a prediction only says that an option of a network has another value.
+func IsOptionNote(note, network, option string) bool {
+	_, text, _ := strings.Cut(note, ": ")
+	return strings.HasPrefix(text, fmt.Sprintf("%s has %s=", network, shortOption(option)))
+}
+
 func possibleLoss(network, option, value string) string {
 	return fmt.Sprintf("%s may lose %s=%s; that depends on Docker's defaults, which are unknown", network, shortOption(option), value)
 }

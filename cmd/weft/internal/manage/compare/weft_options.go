@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -51,17 +52,18 @@ func (n Network) hasEffect(option string) bool {
 }
 
 // CheckOptions returns the error with which weft would refuse the options of a network.
-func CheckOptions(options map[string]string, internal bool) error {
+func CheckOptions(options map[string]string, internal bool, subnets ...record.Subnet) error {
 	generic := map[string]any{}
 	for key, value := range options {
 		generic[key] = value
 	}
 	raw := record.RespellOptions(map[string]any{plugin.OptionGeneric: generic, plugin.OptionInternal: internal})
-	n, err := record.ParseNetworkOptions(raw, []string{"bridge", "macvlan", "ipvlan"}, "bridge")
+	n, err := record.ParseNetworkOptions(raw, []string{"bridge", "macvlan", "ipvlan", "overlay", "routed"}, "bridge")
 	if err != nil || n.Mode != "bridge" {
 		return err
 	}
-	n.MTU = 1500 // The plugin chooses the real one.
+	n.MTU = cmp.Or(n.Options.MTU, 1500) // The plugin chooses the real default.
+	n.Subnets = subnets
 	return mode.Bridge{}.Validate(&n)
 }
 

@@ -57,10 +57,10 @@ func (f Flags) Parse(name string) (r Request, err error) {
 		return r, err
 	}
 	n := network{name: name, ipv6: f.IPv6}
-	if n.options, err = parseOptions("-o", f.Options); err != nil {
+	if n.options, err = ParseOptions("-o", f.Options); err != nil {
 		return r, err
 	}
-	if n.ipam, err = parseOptions("--ipam-opt", f.IPAMOptions); err != nil {
+	if n.ipam, err = ParseOptions("--ipam-opt", f.IPAMOptions); err != nil {
 		return r, err
 	}
 	if err := f.addOptions(n); err != nil {
@@ -96,7 +96,8 @@ func (f Flags) checkCombination() error {
 	return nil
 }
 
-func parseOptions(flag string, list []string) (map[string]string, error) {
+// ParseOptions reads the KEY=VALUE arguments of a flag.
+func ParseOptions(flag string, list []string) (map[string]string, error) {
 	options := map[string]string{}
 	for _, text := range list {
 		key, value, ok := strings.Cut(text, "=")

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 func (p *Plan) notef(format string, args ...any) {
@@ -22,12 +23,29 @@ func isOpening(note string) bool { return strings.HasPrefix(note, compare.OpensP
 // Opens reports whether a move to weft may open something, so that a person has to agree.
 func (p *Plan) Opens() bool { return !p.options.Undo && slices.ContainsFunc(p.notes, isOpening) }
 
+// Verb returns "move" or "update".
+func (p *Plan) Verb() string {
+	if p.Updates() {
+		return "update"
+	}
+	return "move"
+}
+
 // Describe returns the lines that the user reads before agreeing. Openings come last, next to the question.
 func (p *Plan) Describe() []string {
+	if p.unchanged {
+		return []string{fmt.Sprintf("Nothing to do: the network %s has these settings already.", p.name())}
+	}
 	if p.Empty() {
 		return []string{fmt.Sprintf("Nothing to do: the network %s uses %s already.", p.name(), p.move.From.driverText())}
 	}
 	lines := []string{fmt.Sprintf("The network %s moves to %s. No container is recreated.", p.name(), p.destination().driverText())}
+	if p.Updates() {
+		lines[0] = fmt.Sprintf("The network %s is created again. No container is recreated.", p.name())
+	}
+	if !p.reverses() {
+		lines = append(lines, p.move.Changes.describe(p.move.From)...)
+	}
 	if names := p.move.running(); len(names) > 0 {
 		lines = append(lines, "Containers to restart: "+strings.Join(names, ", "))
 	}
@@ -57,12 +75,13 @@ func (p *Plan) destination() network {
 	return p.move.To
 }
 
-// predict notes the changes, except those to which the user has agreed in an earlier run.
+// predict notes the changes, except those that the user has typed, or has agreed to in an earlier run.
 func (p *Plan) predict(ctx context.Context) error {
 	baseline := &p.move.Baseline
 	prediction, err := p.options.Predict(ctx, baseline, p.containers, baseline.Networks, p.move.networksWith(p.move.To))
 	for _, note := range prediction.Notes {
-		if !slices.Contains(p.move.Agreed, note) {
+		isAbout := func(option string) bool { return compare.IsOptionNote(note, p.name(), option) }
+		if !slices.Contains(p.move.Agreed, note) && !slices.ContainsFunc(p.move.Changes.keys(), isAbout) {
 			p.notes = append(p.notes, note)
 			p.move.Agreed = append(p.move.Agreed, note)
 		}
@@ -74,15 +93,17 @@ func (p *Plan) predict(ctx context.Context) error {
 func (p *Plan) noteDifferences() {
 	from, to := p.move.From, p.move.To
 	for _, option := range slices.Sorted(maps.Keys(from.Options)) {
-		if _, stays := to.Options[option]; !stays && option != record.OptionMode && option != record.OptionMasqueradeBridges {
+		typed := p.move.Changes.hasAny(option) || option == plugin.OptionMTU && p.move.Changes.hasAny("mtu")
+		if _, stays := to.Options[option]; !stays && !typed && option != record.OptionMode && option != record.OptionMasqueradeBridges {
 			p.notef("The option %s=%s is left out: Docker's driver ignores it.", option, from.Options[option])
 		}
 	}
 	if template := from.ConfigFrom.Network; template != "" {
 		p.notef("%s gets its own copy of the settings of %s.", from.Name, template)
 	}
-	if parent := from.Options["parent"]; strings.Contains(parent, ".") {
-		p.notef("If the driver has created %s, it is created again. Addresses and interfaces that you have put on it are then lost.", parent)
+	p.noteVLAN()
+	if p.lacksHostAccess() {
+		p.notef("As before, the network does not let this host reach its containers. To change that, add -o host_access=true.")
 	}
 	switch from.compared().Mode() {
 	case record.ModeMacvlan:
@@ -103,6 +124,17 @@ func (p *Plan) noteDifferences() {
 	}
 }
 
+func (p *Plan) noteVLAN() {
+	if parent := p.move.From.Options["parent"]; strings.Contains(parent, ".") {
+		p.notef("If the driver has created %s, it is created again. Addresses and interfaces that you have put on it are then lost.", parent)
+	}
+}
+
+// lacksHostAccess reports whether a LAN network moves to weft, and the user has not decided about host_access.
+func (p *Plan) lacksHostAccess() bool {
+	return !p.options.Undo && p.move.To.needsRouter() && p.destination().Options["host_access"] == ""
+}
+
 // noteLostState names what weft's commands have added to a network that leaves weft.
 func (p *Plan) noteLostState(ctx context.Context) {
 	for _, n := range p.options.PluginNetworks(ctx) {
@@ -120,10 +152,20 @@ func (p *Plan) noteLostState(ctx context.Context) {
 
 // command returns the command that moves the network.
 func (j journal) command(undo bool) string {
-	args := []string{"migrate", "--network", j.From.Name}
-	if undo {
-		args = append(args, "--undo")
+	switch {
+	case j.Handover != nil:
+		return j.updateCommand(j.Changes)
+	case undo:
+		return j.commandLine("migrate", "--network", j.From.Name, "--undo")
 	}
+	return j.commandLine(append([]string{"migrate", "--network", j.From.Name}, j.Changes.args()...)...)
+}
+
+func (j journal) updateCommand(c Changes) string {
+	return j.commandLine(append([]string{"network", "update", j.From.Name}, c.args()...)...)
+}
+
+func (j journal) commandLine(args ...string) string {
 	if name := j.pluginName(); !samePlugin(name, create.DefaultPlugin) {
 		args = append(args, "--plugin", name)
 	}
@@ -131,9 +173,18 @@ func (j journal) command(undo bool) string {
 }
 
 func (p *Plan) conclusion() []string {
+	next := "Next: " + p.options.Sudo + "weft ps"
+	if p.Updates() {
+		return []string{fmt.Sprintf("The network %s is updated.", p.name()), next}
+	}
 	done := fmt.Sprintf("The network %s now uses %s.", p.name(), p.destination().driverText())
 	if p.options.Undo {
 		return []string{done, "Next: docker ps"}
 	}
-	return []string{done + " To go back: " + p.options.Sudo + p.move.command(true), "Next: " + p.options.Sudo + "weft ps"}
+	lines := []string{done + " To go back: " + p.options.Sudo + p.move.command(true)}
+	if p.lacksHostAccess() {
+		access := Changes{Options: map[string]string{"host_access": "true"}}
+		lines = append(lines, "For this host to reach the containers: "+p.options.Sudo+p.move.updateCommand(access))
+	}
+	return append(lines, next)
 }

@@ -9,9 +9,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
+	"github.com/weftnet/weft/internal/handover"
 )
 
 // journalName is the journal's file in Docker's data directory, which exists with or without the plugin.
@@ -24,9 +26,18 @@ type journal struct {
 	Baseline compare.Baseline
 	Probes   []compare.Probe
 	Agreed   []string // the lines of the comparison that the user has read
+
+	Changes Changes `json:",omitzero"`
+	// Handover is set for an update. The policy and antispoof are in the options of From and To as well.
+	Handover     *handover.State     `json:",omitempty"`
+	UnsavedPorts map[string][]string `json:",omitempty"` // by the IDs of the members' endpoints
 }
 
 func (j journal) leavesWeft() bool { return j.To.compared().BuiltIn() }
+
+func (j journal) isCompleteUpdate() bool {
+	return j.From.Options != nil && j.To.Options != nil && j.To.Labels != nil
+}
 
 func (j journal) pluginName() string {
 	if j.leavesWeft() {
@@ -42,7 +53,7 @@ func (p *Plan) journalPath() string { return filepath.Join(p.info.DockerRootDir,
 func (p *Plan) lockJournal() (err error) {
 	p.lock, err = safefile.LockDir(p.info.DockerRootDir)
 	if errors.Is(err, safefile.ErrLocked) {
-		return errors.New("another weft migrate --network, or a command that it started, is running; wait until it ends")
+		return errors.New("another weft migrate --network or weft network update, or a command that it started, is running; wait until it ends")
 	}
 	if err != nil {
 		return fmt.Errorf("%w; run this with sudo, on Docker's host", err)
@@ -58,7 +69,7 @@ func loadJournal(path string) (j journal, err error) {
 		return j, err
 	}
 	err = json.Unmarshal(data, &j)
-	if err != nil || j.From.Name == "" || j.To.Name != j.From.Name {
+	if err != nil || j.From.Name == "" || j.To.Name != j.From.Name || j.Handover != nil && !j.isCompleteUpdate() {
 		return j, fmt.Errorf("%s: the journal of an unfinished move is damaged; check your networks and containers, and remove it", path)
 	}
 	return j, nil
@@ -67,7 +78,7 @@ func loadJournal(path string) (j journal, err error) {
 // Unfinished is a move that was interrupted, or is still running.
 type Unfinished struct {
 	Network, Destination string
-	Finish, Reverse      string // Finish and Reverse are the commands that end the move.
+	Finish, Reverse      string // Finish and Reverse are the commands that end the move. An update has no Reverse.
 }
 
 // FindUnfinished reads the journal in an engine's data directory. It takes no lock, and needs no running engine.
@@ -78,6 +89,9 @@ func FindUnfinished(dataRoot string) (move Unfinished, found bool, err error) {
 	}
 	if err != nil {
 		return move, false, err
+	}
+	if j.Handover != nil {
+		return Unfinished{Network: j.From.Name, Destination: "other options", Finish: j.command(false)}, true, nil
 	}
 	return Unfinished{
 		Network: j.From.Name, Destination: j.To.driverText(),
@@ -94,11 +108,23 @@ func (p *Plan) readJournal() (err error) {
 	if err != nil {
 		return err
 	}
-	if p.options.Network != p.name() && p.options.Network != p.move.From.ID {
-		return fmt.Errorf("the move of the network %s is unfinished; first type: %s", p.name(), p.options.Sudo+p.move.command(p.move.leavesWeft()))
+	word := p.options.Network
+	sameNetwork := word == p.name() || len(word) >= shortID && strings.HasPrefix(p.move.From.ID, word)
+	sameChanges := p.options.Changes.IsZero() || slices.Equal(p.options.Changes.args(), p.move.Changes.args())
+	resumes := !p.options.Update && sameChanges
+	if p.Updates() {
+		resumes = p.options.Update && samePlugin(p.options.Driver, p.move.To.Driver)
+	}
+	if !sameNetwork || !resumes {
+		return fmt.Errorf("the %s of the network %s is unfinished; first type: %s", p.Verb(), p.name(), p.options.Sudo+p.move.command(p.move.leavesWeft()))
 	}
 	p.resumed = true
-	p.notef("An earlier move of %s did not finish. This run uses the settings that it has recorded.", p.name())
+	if !sameChanges { // This is the way out if the plugin refuses both the old options and the new ones.
+		p.notef("An earlier update of %s did not finish. These changes replace its %s.", p.name(), strings.Join(p.move.Changes.args(), " "))
+		p.move.Changes = p.options.Changes
+		return p.applyChanges()
+	}
+	p.notef("An earlier %s of %s did not finish. This run uses the settings that it has recorded.", p.Verb(), p.name())
 	return nil
 }
 
@@ -114,8 +140,12 @@ func (p *Plan) writeJournal(ctx context.Context) error {
 	return safefile.WriteJSON(p.journalPath(), p.move)
 }
 
-// isObsolete reports whether a probe needs a container that has been removed or renamed since an earlier run.
+// isObsolete reports whether a probe needs a container that has been removed or renamed since an earlier run, or a
+// port that the user's changes may close.
 func (j journal) isObsolete(probe compare.Probe) bool {
+	if probe.Port.IsValid() && j.Changes.hasAny(portOptions...) {
+		return true
+	}
 	hasAlias := func(m member) bool { return m.Endpoint != nil && slices.Contains(m.Endpoint.Aliases, probe.Name) }
 	return !slices.Contains(j.running(), probe.Replica) || probe.Name != "" && !slices.ContainsFunc(j.Members, hasAlias)
 }

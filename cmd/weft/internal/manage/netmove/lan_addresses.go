@@ -10,6 +10,8 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/generatedname"
+	"github.com/weftnet/weft/internal/slaac"
 )
 
 // addressesLabel is the label of a network that lists the dynamic addresses which the move has made fixed ones, as
@@ -24,14 +26,17 @@ func (n network) hasFixed(m member, a netip.Addr) bool {
 
 // dynamicAddresses returns the present addresses of an endpoint that the user has not chosen.
 func dynamicAddresses(e engine.Endpoint) []netip.Addr {
-	return slices.DeleteFunc([]netip.Addr{e.IPv4, e.IPv6}, func(a netip.Addr) bool { return !a.IsValid() || e.IPAMConfig.Has(a) })
+	return slices.DeleteFunc([]netip.Addr{e.IPv4, e.IPv6}, func(a netip.Addr) bool {
+		return !a.IsValid() || e.IPAMConfig.Has(a) || slaac.IsPlaceholder(a)
+	})
 }
 
 // fixAddresses lets the running containers keep their dynamic addresses, by which the LAN knows them.
 func (p *Plan) fixAddresses() {
-	var entries []string
+	entries := strings.Fields(p.move.From.Labels[addressesLabel])
+	earlier := len(entries)
 	for _, m := range p.move.Members {
-		if m.Endpoint == nil {
+		if m.Endpoint == nil || p.Updates() && p.staysByName(m.Name) {
 			continue
 		}
 		for _, a := range dynamicAddresses(*m.Endpoint) {
@@ -39,13 +44,19 @@ func (p *Plan) fixAddresses() {
 			p.notef("%s keeps %s, as if it had --ip.", m.Name, a)
 		}
 	}
-	if len(entries) == 0 {
+	if len(entries) == earlier {
 		return
 	}
 	p.move.To.Labels[addressesLabel] = strings.Join(entries, " ")
 	if p.beforeDocker29() {
 		p.notef("Before Docker 29, a recreated container loses that address, unless you give it ipv4_address or --ip.")
 	}
+}
+
+// staysByName reports whether the plugin keeps a container's address for the successor of an updated network.
+func (p *Plan) staysByName(container string) bool {
+	from := p.move.From
+	return !p.beforeDocker29() && samePlugin(from.IPAM.Driver, from.Driver) && !generatedname.Match(container)
 }
 
 // endpointOn returns a member's endpoint on the new network, or on the original one.
@@ -64,16 +75,24 @@ func (j journal) endpointOn(n network, m member) engine.Endpoint {
 	}
 	e.IPAMConfig.IPv4Address = request(e.IPv4, e.IPAMConfig.IPv4Address)
 	e.IPAMConfig.IPv6Address = request(e.IPv6, e.IPAMConfig.IPv6Address)
+	if j.From.EnableIPv6 && !n.EnableIPv6 {
+		e.IPAMConfig.IPv6Address = ""
+	}
 	return e
 }
 
-// noteLANAddresses names the LAN addresses that may change at the restart, also on a container's other networks.
+// noteLANAddresses names the LAN addresses that may change at the restart, also on a container's other networks. On
+// an updated network, it names any such address.
 func (p *Plan) noteLANAddresses(after compare.Networks) {
 	for _, c := range p.containers {
 		for _, e := range c.Endpoints {
 			n := after[e.NetworkName]
 			staysByName := !n.BuiltIn() && !p.beforeDocker29()
-			if !onLAN(n) || staysByName {
+			matters := onLAN(n)
+			if p.Updates() && n.Name == p.name() {
+				staysByName, matters = p.staysByName(c.Name), true
+			}
+			if !matters || staysByName {
 				continue
 			}
 			if e.NetworkName == p.name() {
@@ -86,9 +105,10 @@ func (p *Plan) noteLANAddresses(after compare.Networks) {
 	}
 }
 
-// changedLANAddresses returns a line for each container that has another address on the moved LAN than before.
+// changedLANAddresses returns a line for each container that has another address than before, on a moved LAN or
+// an updated network.
 func (p *Plan) changedLANAddresses(ctx context.Context) (lines []string) {
-	if !onLAN(p.move.From.compared()) {
+	if !onLAN(p.move.From.compared()) && !p.Updates() {
 		return nil
 	}
 	all, err := p.options.Docker.Containers(ctx)

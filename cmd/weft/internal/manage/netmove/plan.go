@@ -1,10 +1,12 @@
-// Package netmove moves one network that no Compose project owns from Docker's drivers to weft, and back. It creates
-// the network again under its name, and reconnects the containers. It recreates no container and edits no file.
+// Package netmove moves one network that no Compose project owns from Docker's drivers to weft, and back, or updates
+// its options. It creates the network again under its name, and reconnects the containers. It recreates no container and
+// edits no file.
 //
 // Entry points: [NewPlan], [Plan.Describe], [Plan.Run], [FindUnfinished].
 package netmove
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -22,6 +24,11 @@ type Options struct {
 	Driver  string // Driver is the engine's name for the plugin, such as weft:latest.
 	Egress  string // Egress is engine or driver. If it is empty, the containers decide.
 	Sudo    string // Sudo precedes the commands that the user is advised to type.
+	Changes Changes
+	Update  bool   // Update means that the network is on weft, and stays there.
+	Socket  string // Socket is the plugin's admin socket. Only an update needs it.
+	// Publish runs weft publish with these arguments.
+	Publish func(context.Context, []string) error
 	// Scope has the direction and the facts of the host. The plan fills in networks, services and rules.
 	compare.Scope
 	// PluginNetworks returns weft's networks, which have the settings that Docker does not know.
@@ -39,6 +46,8 @@ type Plan struct {
 	resumed    bool               // whether move is that of an earlier run
 	containers []engine.Container // the present state of the move's members
 	notes      []string
+	unchanged  bool     // whether an update finds the network as it should be
+	warnings   []string // what the run could not restore
 }
 
 // NewPlan reads a network and its containers. It changes nothing, but keeps other moves out until [Plan.Close].
@@ -82,7 +91,7 @@ func (p *Plan) prepare(ctx context.Context) error {
 	if err := p.readMembers(ctx); err != nil {
 		return err
 	}
-	if !p.resumed {
+	if !p.resumed || p.Updates() {
 		if err := p.planTarget(ctx); err != nil {
 			return err
 		}
@@ -107,10 +116,14 @@ func (p *Plan) readNetwork(ctx context.Context) error {
 		return fmt.Errorf("network %s: not found; choose one of docker network ls", p.options.Network)
 	}
 	p.move.From = found[0]
-	if p.Empty() {
-		return p.checkSameEgress()
+	p.move.Changes = p.options.Changes
+	if p.options.Update {
+		return p.readUpdate(ctx)
 	}
-	return p.checkNetwork(ctx)
+	if p.Empty() {
+		return p.checkSameOptions()
+	}
+	return cmp.Or(p.checkNetwork(ctx), p.move.Changes.check(p.move.From))
 }
 
 // Empty reports whether the network is where it should go.
@@ -118,6 +131,8 @@ func (p *Plan) Empty() bool {
 	switch {
 	case p.resumed:
 		return false
+	case p.Updates():
+		return p.unchanged
 	case p.options.Undo:
 		return p.move.From.compared().BuiltIn()
 	}

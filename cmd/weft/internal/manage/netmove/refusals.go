@@ -16,12 +16,17 @@ import (
 
 const byHand = "see \"Moving a network by hand\" in docs/moving.md"
 
+const (
+	projectLabel = "com.docker.compose.project"
+	shortID      = 12 // the length of an ID in docker network ls
+)
+
 var movableDrivers = []string{record.ModeBridge, record.ModeMacvlan, record.ModeIPvlan}
 
 // checkNetwork refuses a network that cannot be created again with the other driver.
 func (p *Plan) checkNetwork(ctx context.Context) error {
 	n := p.move.From
-	project := n.Labels["com.docker.compose.project"]
+	project := n.Labels[projectLabel]
 	switch {
 	case slices.Contains([]string{"host", "none", compare.GatewayBridge}, n.Name):
 		return fmt.Errorf("network %s is Docker's own, and needs no move; name a network that you have created", n.Name)
@@ -45,15 +50,20 @@ func (p *Plan) checkNetwork(ctx context.Context) error {
 	return err
 }
 
-// checkSameEgress refuses an --egress that a bridge on weft does not have, because only a move sets that option.
-func (p *Plan) checkSameEgress() error {
-	n := p.move.From.compared()
+// checkSameOptions refuses options that a network on weft does not have, because that takes an update.
+func (p *Plan) checkSameOptions() error {
+	from := p.move.From
+	n := from.compared()
+	wanted := Changes{Options: maps.Collect(maps.All(p.move.Changes.Options))}
 	applies := p.options.Egress != "" && !p.options.Undo && n.Mode() == record.ModeBridge && !n.Internal
-	if !applies || p.options.Egress == n.Egress() {
+	if applies && p.options.Egress != n.Egress() {
+		wanted.Options["egress"] = p.options.Egress
+	}
+	if maps.Equal(wanted.apply(from).Options, from.Options) {
 		return nil
 	}
-	return fmt.Errorf("network %s uses weft already, with egress=%s; to change that, move it back with --undo, and repeat this command",
-		n.Name, n.Egress())
+	move := journal{From: from, To: from}
+	return fmt.Errorf("network %s uses weft already; to change it, type: %s", n.Name, p.options.Sudo+move.updateCommand(wanted))
 }
 
 // settingOnlyForWeft returns a setting without which the containers would be somewhere else, or "".
@@ -99,7 +109,6 @@ func (n network) checkContainer(c engine.Container) error {
 // Upstream: Docker 29.6.0: daemon/container_operations.go, normalizeNetMode.
 // Upstream: Compose 2.26.1: pkg/compose/create.go, resolveExternalNetwork.
 func (n network) namedByID(c engine.Container) bool {
-	const shortID = 12
 	mode := c.HostConfig.NetworkMode
 	if mode == "" || mode == n.Name || !strings.HasPrefix(n.ID, mode) {
 		return false

@@ -17,7 +17,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 		return nil, err
 	}
 	if runner.DryRun {
-		return nil, runner.Run(ctx, p.stopped.EnabledDuring(p.replaceSteps(p.destination()))...)
+		return nil, runner.Run(ctx, p.stopped.EnabledDuring(p.replaceSteps(p.destination(), !p.reverses()))...)
 	}
 	var moveErr error
 	move := steps.Step{Do: func(context.Context) error {
@@ -26,7 +26,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	}}
 	lasting := context.WithoutCancel(ctx)
 	err = runner.Run(lasting, p.stopped.EnabledDuring([]steps.Step{move})...)
-	report = slices.Concat(report, p.changedLANAddresses(lasting), p.stopped.LeftRulesNote(p.options.Sudo))
+	report = slices.Concat(report, p.warnings, p.withheldPorts(lasting), p.changedLANAddresses(lasting), p.stopped.LeftRulesNote(p.options.Sudo))
 	if err := cmp.Or(moveErr, err); err != nil {
 		return report, err
 	}
@@ -37,7 +37,7 @@ func (p *Plan) moveOrRollBack(ctx context.Context, runner steps.Runner) ([]strin
 	if p.reverses() {
 		return nil, p.rollBack(ctx, runner)
 	}
-	if err := runner.Run(ctx, p.replaceSteps(p.move.To)...); err != nil {
+	if err := runner.Run(ctx, p.replaceSteps(p.move.To, true)...); err != nil {
 		return nil, p.rollBackAfter(ctx, runner, err)
 	}
 	result, checkErr := p.options.Verify(ctx, p.move.Baseline, p.move.Probes)
@@ -54,18 +54,19 @@ func (p *Plan) moveOrRollBack(ctx context.Context, runner steps.Runner) ([]strin
 }
 
 // replaceSteps returns the steps that lead from any state of a move to the network n, with its containers started.
-func (p *Plan) replaceSteps(n network) (list []steps.Step) {
+// forward is false in a rollback.
+func (p *Plan) replaceSteps(n network, forward bool) (list []steps.Step) {
 	client := p.options.Docker
 	if names := p.move.running(); len(names) > 0 {
 		list = append(list, client.Step(append([]string{"stop"}, names...)...))
 	}
-	list = append(list, p.removeStep(), client.Step(n.createArgs()...))
+	list = append(list, p.recreateSteps(n, forward)...)
 	for _, m := range p.move.Members {
 		if m.Endpoint != nil {
-			list = append(list, p.connectSteps(n, m)...)
+			list = append(list, p.connectSteps(n, m, forward)...)
 		}
 	}
-	if n.Driver == p.move.To.Driver {
+	if forward {
 		list = append(list, steps.Check(p.checkClosed))
 	}
 	return append(list, p.startSteps()...)
@@ -76,11 +77,11 @@ func (p *Plan) replaceSteps(n network) (list []steps.Step) {
 // started since the previous one, which may have had other addresses.
 //
 // Upstream: Docker 20.10.24, 29.6.0: daemon/container_operations.go, updateNetworkSettings.
-func (p *Plan) connectSteps(n network, m member) []steps.Step {
+func (p *Plan) connectSteps(n network, m member, forward bool) []steps.Step {
 	client := p.options.Docker
 	wanted := p.move.endpointOn(n, m)
 	connect := client.ConnectStep(m.Name, wanted)
-	firstConnect := !p.resumed && n.Driver == p.move.To.Driver && hasStarted(*m.Endpoint)
+	firstConnect := !p.resumed && forward && hasStarted(*m.Endpoint)
 	if firstConnect || sameFixedAddresses(p.move.endpointOn(p.move.From, m), p.move.endpointOn(p.move.To, m)) {
 		return []steps.Step{connect}
 	}
@@ -142,7 +143,7 @@ func (p *Plan) startSteps() []steps.Step {
 		return nil
 	}
 	start := func(ctx context.Context) error { return p.start(context.WithoutCancel(ctx), names) }
-	return []steps.Step{{Line: steps.Line("docker start", names...), Do: start}}
+	return append([]steps.Step{{Line: steps.Line("docker start", names...), Do: start}}, p.publishSteps()...)
 }
 
 // start starts as many of the containers as it can, in order. It repeats the failed starts as long as others succeed,

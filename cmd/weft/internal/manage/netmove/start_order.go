@@ -63,5 +63,5 @@ func (j journal) usersEndpoint(c engine.Container) engine.Endpoint {
 	if m.Endpoint == nil {
 		return engine.Endpoint{}
 	}
-	return j.endpointOn(network{Name: j.From.Name}, m)
+	return j.endpointOn(network{Name: j.From.Name, Settings: j.From.Settings}, m)
 }

@@ -3,7 +3,6 @@ package netmove
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -19,9 +18,16 @@ const dockersIPAM = "default"
 
 // planTarget defines the new network, and notes what it lacks.
 func (p *Plan) planTarget(ctx context.Context) (err error) {
+	if p.resumed { // An update may have got other changes.
+		return p.planUpdate()
+	}
 	p.move.Baseline.Networks, err = compare.ListNetworks(ctx, p.options.Docker)
 	if err != nil {
 		return err
+	}
+	if p.Updates() {
+		p.move.Baseline.Networks[p.name()] = p.move.From.compared()
+		return p.planUpdate()
 	}
 	for _, c := range p.containers {
 		p.move.From.completeSubnets(c.Endpoint(p.name()))
@@ -42,7 +48,8 @@ func (p *Plan) planOnWeft() error {
 	if p.beforeDocker29() && p.move.From.needsRouter() && p.move.From.IPAM.Driver == dockersIPAM {
 		p.move.From.assumeGateways()
 	}
-	p.move.To = p.move.From.onWeft(p.options.Driver)
+	p.move.To = p.move.Changes.apply(p.move.From.onWeft(p.options.Driver))
+	p.options.Egress = cmp.Or(p.options.Egress, p.move.Changes.Options["egress"])
 	if onLAN(p.move.From.compared()) {
 		p.fixAddresses()
 	}
@@ -52,8 +59,8 @@ func (p *Plan) planOnWeft() error {
 	if err := p.checkPortReaders(); err != nil {
 		return err
 	}
-	if err := compare.CheckOptions(p.move.To.Options, p.move.To.Internal); err != nil {
-		return fmt.Errorf("network %s: %w", p.name(), err)
+	if err := p.move.To.checkOptions(); err != nil {
+		return err
 	}
 	return p.checkDivertedPorts()
 }

@@ -1,0 +1,146 @@
+package netmove
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/handover"
+	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/slaac"
+)
+
+// Changes are the settings that the user has typed.
+type Changes struct {
+	Options map[string]string `json:",omitempty"` // The value "" removes an option.
+	IPv6    *bool             `json:",omitempty"`
+}
+
+var (
+	policyOptions = []string{"policy", "allow", "deny", "egress_policy"}
+	// placeOptions decide where the containers are, and so which addresses they can have.
+	placeOptions = []string{record.OptionMode, "parent", "bridge", plugin.OptionInternal, plugin.OptionEnableIPv4}
+	mtuOptions   = []string{"mtu", plugin.OptionMTU}
+	// sharedOptions must be the same on all hosts of an overlay.
+	sharedOptions = append([]string{
+		record.OptionVNI, "com.docker.network.driver.overlay.vxlanid_list", "port", record.OptionEncrypted, record.OptionJoin,
+	}, mtuOptions...)
+	// portOptions can close published ports on purpose.
+	portOptions = []string{"egress", "group", plugin.OptionHostBinding, plugin.OptionGateway4, plugin.OptionGateway6, plugin.OptionInhibitIPv4}
+)
+
+// IsZero reports whether the user has typed no change.
+func (c Changes) IsZero() bool { return len(c.Options) == 0 && c.IPv6 == nil }
+
+func (c Changes) keys() []string { return slices.Sorted(maps.Keys(c.Options)) }
+
+func (c Changes) hasAny(options ...string) bool {
+	return slices.ContainsFunc(c.keys(), func(key string) bool { return slices.Contains(options, key) })
+}
+
+// args returns the changes as flags.
+func (c Changes) args() (args []string) {
+	for _, key := range c.keys() {
+		args = append(args, "-o", key+"="+c.Options[key])
+	}
+	if c.IPv6 != nil {
+		args = append(args, "--ipv6="+strconv.FormatBool(*c.IPv6))
+	}
+	return args
+}
+
+// check refuses what creating the network again on this host cannot change.
+func (c Changes) check(n network) error {
+	const onAllHosts = "all hosts of the network must agree on it; remove the network on all of them, and create it again"
+	mode := n.compared().Mode()
+	for _, key := range c.keys() {
+		switch {
+		case slices.Contains(policyOptions, key):
+			return fmt.Errorf("-o %s: the policy of a weft network changes without a restart; write it to a file, and type: %s FILE",
+				key, steps.Line("weft policy set", n.Name))
+		case slices.Contains(placeOptions, key):
+			return fmt.Errorf("-o %s: cannot change, because the containers keep their addresses; remove the network, and create it again", key)
+		case key == plugin.OptionEnableIPv6:
+			return fmt.Errorf("-o %s: use weft network update with --ipv6 or --ipv6=false", key)
+		case mode == record.ModeOverlay && slices.Contains(sharedOptions, key):
+			return fmt.Errorf("-o %s: %s", key, onAllHosts)
+		case c.Options[key] == "":
+			if err := record.CheckOptionName(mode, key); err != nil {
+				return err
+			}
+		}
+	}
+	if c.changesIPv6(n) && !slices.Contains(movableDrivers, mode) {
+		return fmt.Errorf("--ipv6: %s", onAllHosts)
+	}
+	return nil
+}
+
+func (c Changes) changesIPv6(n network) bool { return c.IPv6 != nil && *c.IPv6 != n.EnableIPv6 }
+
+// apply returns the successor of one of weft's networks.
+func (c Changes) apply(n network) network {
+	n = n.successor()
+	if c.hasAny(mtuOptions...) {
+		maps.DeleteFunc(n.Options, func(key, _ string) bool { return slices.Contains(mtuOptions, key) })
+	}
+	if egress := input.Keyword(c.Options["egress"]); egress == "engine" || egress == "none" { // A move adds this option.
+		delete(n.Options, record.OptionMasqueradeBridges)
+	}
+	handover.SetOptions(n.Options, c.Options)
+	if !c.changesIPv6(n) {
+		return n
+	}
+	n.EnableIPv6 = *c.IPv6
+	delete(n.Options, plugin.OptionEnableIPv6)
+	isIPv6 := func(s engine.Subnet) bool { return hostrules.ParsePrefix(s.Subnet).Addr().Is6() }
+	n.IPAM.Config = slices.DeleteFunc(slices.Clone(n.IPAM.Config), isIPv6)
+	if n.EnableIPv6 && n.needsRouter() {
+		n.IPAM.Config = append(n.IPAM.Config, engine.Subnet{Subnet: slaac.RandomSubnet().String()})
+	}
+	return n
+}
+
+// describe returns a line for each change to a network.
+func (c Changes) describe(from network) (lines []string) {
+	for _, key := range c.keys() {
+		switch old, now := from.Options[key], c.Options[key]; {
+		case now == "":
+			lines = append(lines, "Removes: "+key)
+		case old == "" || old == now:
+			lines = append(lines, fmt.Sprintf("Sets: %s=%s", key, now))
+		default:
+			lines = append(lines, fmt.Sprintf("Sets: %s=%s instead of %s", key, now, old))
+		}
+	}
+	switch {
+	case !c.changesIPv6(from):
+	case from.EnableIPv6:
+		lines = append(lines, "Removes: IPv6, with its addresses")
+	case from.needsRouter():
+		lines = append(lines, "Adds: IPv6 addresses from the router's advertisements. Only its firewall keeps the internet from these.")
+	default:
+		lines = append(lines, "Adds: IPv6")
+	}
+	return lines
+}
+
+// checkOptions returns the error with which the plugin would refuse a network, as far as its definition tells.
+func (n network) checkOptions() error {
+	var subnets []record.Subnet
+	for _, pool := range n.compared().Subnets() {
+		subnets = append(subnets, record.Subnet{Pool: pool, Gateway: netip.PrefixFrom(pool.Addr().Next(), pool.Bits())})
+	}
+	if err := compare.CheckOptions(n.Options, n.Internal, subnets...); err != nil {
+		return fmt.Errorf("network %s: %w", n.Name, err)
+	}
+	return nil
+}

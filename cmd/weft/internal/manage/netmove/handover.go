@@ -1,0 +1,108 @@
+package netmove
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/handover"
+)
+
+func (p *Plan) export(ctx context.Context, req handover.ExportRequest) (x *handover.Export, err error) {
+	if err := admin.Post(ctx, p.options.Socket, admin.PathExport, req, &x); err != nil {
+		return nil, fmt.Errorf("network %s: %w", p.name(), err)
+	}
+	return x, nil
+}
+
+// recreateSteps returns the steps that replace the present network, if any, by n.
+func (p *Plan) recreateSteps(n network, forward bool) []steps.Step {
+	create := p.options.Docker.Step(n.createArgs()...)
+	if !p.Updates() {
+		return []steps.Step{p.removeStep(), create}
+	}
+	// The policy and antispoof are options of the new network, so it never exists without them. saveState may change
+	// them in the journal, whose options n shares.
+	create.Do = func(ctx context.Context) error { return p.options.Docker.Step(n.createArgs()...).Do(ctx) }
+	restore := func(ctx context.Context) error {
+		err := p.restoreState(ctx)
+		if err == nil || forward {
+			return err
+		}
+		p.warnings = append(p.warnings, fmt.Sprintf("Warning: not everything was restored: %v", err)) // The containers must return.
+		return nil
+	}
+	return []steps.Step{{Do: p.saveState}, p.removeStep(), create, {Do: restore}}
+}
+
+// saveState adds what commands have changed since the plan was made to the journal, with both of its networks.
+func (p *Plan) saveState(ctx context.Context) error {
+	id, err := p.presentID(ctx)
+	if id == "" {
+		return err
+	}
+	x, err := p.export(ctx, handover.ExportRequest{Network: id, Removing: true})
+	if x == nil {
+		return err
+	}
+	if id == p.move.From.ID {
+		p.move.Handover = &x.State
+	} else {
+		p.move.Handover.Merge(x.State)
+	}
+	untyped := maps.Clone(x.Overrides)
+	maps.DeleteFunc(untyped, func(key, _ string) bool { return p.move.Changes.hasAny(key) })
+	handover.SetOptions(p.move.From.Options, x.Overrides)
+	handover.SetOptions(p.move.To.Options, untyped)
+	return safefile.WriteJSON(p.journalPath(), p.move)
+}
+
+func (p *Plan) restoreState(ctx context.Context) error {
+	id, err := p.presentID(ctx)
+	if err != nil {
+		return err
+	}
+	return admin.Post(ctx, p.options.Socket, admin.PathImport, handover.ImportRequest{Network: id, State: *p.move.Handover}, new(struct{}))
+}
+
+// publishSteps returns the steps that open the ports of `weft publish` again which the plugin could not save.
+func (p *Plan) publishSteps() (list []steps.Step) {
+	for _, m := range p.move.Members {
+		if !m.Running || m.Endpoint == nil || len(p.move.UnsavedPorts[m.Endpoint.ID]) == 0 {
+			continue
+		}
+		words := append([]string{m.Name}, p.move.UnsavedPorts[m.Endpoint.ID]...)
+		line := steps.Line("weft publish", words...)
+		publish := func(ctx context.Context) error {
+			if err := p.options.Publish(ctx, words); err != nil {
+				p.warnings = append(p.warnings, fmt.Sprintf("Warning: %s failed: %v", line, err))
+			}
+			return nil
+		}
+		list = append(list, steps.Step{Line: line, Do: publish})
+	}
+	return list
+}
+
+// withheldPorts returns a line for each port of `weft publish` that a changed option keeps closed.
+func (p *Plan) withheldPorts(ctx context.Context) (lines []string) {
+	if !p.Updates() {
+		return nil
+	}
+	id, _ := p.presentID(ctx) // If a query fails, weft status still shows these ports.
+	endpoints, _ := p.options.Endpoints(ctx)
+	for _, e := range endpoints {
+		if e.Network != id {
+			continue
+		}
+		for _, w := range e.WithheldPorts {
+			lines = append(lines, fmt.Sprintf("Warning: %s stays closed, because %s; to open it, repeat its weft publish", w.Port, w.Reason))
+		}
+	}
+	slices.Sort(lines)
+	return lines
+}

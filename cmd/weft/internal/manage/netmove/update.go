@@ -1,0 +1,190 @@
+package netmove
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/handover"
+	"github.com/weftnet/weft/internal/input"
+)
+
+// An update is a move from weft to weft.
+
+// ComposeError refuses to update the network of a Compose project.
+type ComposeError struct {
+	error
+	Lines string // what to merge into the Compose file
+}
+
+// Updates reports whether the network stays on weft, and gets other options.
+func (p *Plan) Updates() bool { return p.move.Handover != nil }
+
+// readUpdate completes Docker's definition of the network with what only the plugin knows, and applies the changes.
+func (p *Plan) readUpdate(ctx context.Context) error {
+	from := &p.move.From
+	switch {
+	case from.Scope != "local":
+		return fmt.Errorf("network %s belongs to a swarm; create another network, and move the services there", from.Name)
+	case !samePlugin(from.Driver, p.options.Driver):
+		return p.otherDriverError(ctx)
+	case p.move.Changes.IsZero():
+		return fmt.Errorf("network %s: no change is given; add -o KEY=VALUE or --ipv6", from.Name)
+	}
+	export, err := p.export(ctx, handover.ExportRequest{Network: from.ID})
+	if err != nil {
+		return err
+	}
+	networks := p.options.PluginNetworks(ctx)
+	i := slices.IndexFunc(networks, func(n status.Network) bool { return n.ID == from.ID })
+	if export == nil || i < 0 {
+		return fmt.Errorf("network %s: the plugin does not know it; see weft doctor", from.Name)
+	}
+	from.Options = from.successor().Options // Docker may report null.
+	handover.SetOptions(from.Options, export.Defaults)
+	handover.SetOptions(from.Options, export.Overrides)
+	from.takeSubnets(networks[i].Subnets)
+	p.move.Handover = &export.State
+	p.move.UnsavedPorts = export.UnsavedPorts
+	if err := p.applyChanges(); err != nil {
+		return err
+	}
+	if from.Labels[projectLabel] != "" {
+		return p.composeError(export.Overrides)
+	}
+	if warning := networks[i].Warning; warning != "" {
+		return fmt.Errorf("network %s: %s; correct that first, see weft doctor", from.Name, warning)
+	}
+	if len(export.State.HostAddrs) > 0 && p.move.To.hostHasGateway() {
+		return fmt.Errorf("network %s: with dns=true or egress=driver, the host has only the gateway's address; first type: %s",
+			from.Name, p.options.Sudo+steps.Line("weft expose", from.Name, "--remove"))
+	}
+	p.noteEffects(networks[i])
+	p.unchanged = maps.Equal(from.Options, p.move.To.Options) && from.EnableIPv6 == p.move.To.EnableIPv6
+	_, err = p.presentID(ctx)
+	return err
+}
+
+// hostHasGateway reports whether the host takes the gateway's address of an overlay.
+func (n network) hostHasGateway() bool {
+	dns, _ := input.Bool(n.Options["dns"])
+	return dns || n.Options["names"] != "" || n.compared().Egress() == "driver"
+}
+
+// noteEffects tells what follows from the changes for the containers.
+func (p *Plan) noteEffects(n status.Network) {
+	if egress := p.move.To.compared().Egress(); len(n.Remembered) > 0 && (egress == "engine" || egress == "none") {
+		p.notef("Changes: with egress=%s, the network opens no ports of weft publish", egress)
+	}
+	servesNames, _ := input.Bool(p.move.Changes.Options["dns"])
+	if servesNames && n.Mode == record.ModeOverlay && len(n.Subnets) > 0 {
+		p.notef("For names across hosts, update the other hosts too. Containers need --dns %s.", cmp.Or(n.Subnets[0].Gateway, "with the gateway's address"))
+	}
+}
+
+// applyChanges defines the new network of an update.
+func (p *Plan) applyChanges() error {
+	if err := p.move.Changes.check(p.move.From); err != nil {
+		return err
+	}
+	if err := record.CheckComments(p.move.From.Options); err != nil { // A rollback would be refused too.
+		return fmt.Errorf("network %s: %w; correct that with weft policy set first", p.name(), err)
+	}
+	p.move.To = p.move.Changes.apply(p.move.From)
+	return p.move.To.checkOptions()
+}
+
+func (p *Plan) otherDriverError(ctx context.Context) error {
+	from := p.move.From
+	if from.Labels[projectLabel] != "" && from.compared().BuiltIn() {
+		return fmt.Errorf("network %s uses %s; in the directory of its Compose project, first type: weft migrate", from.Name, from.driverText())
+	}
+	if !from.compared().BuiltIn() && from.Driver != "host" && from.Driver != "null" {
+		return fmt.Errorf("network %s has the driver %s; if that is weft, add --plugin %[2]s", from.Name, from.Driver)
+	}
+	if err := p.checkNetwork(ctx); err != nil {
+		return err
+	}
+	move := journal{From: from, To: network{Driver: p.options.Driver}, Changes: Changes{Options: p.move.Changes.Options}}
+	return fmt.Errorf("network %s uses %s; to move it to weft, type: %s", from.Name, from.driverText(), p.options.Sudo+move.command(false))
+}
+
+// composeError has the lines for the changes, and for the overrides, which Compose would lose with the network.
+func (p *Plan) composeError(overrides map[string]string) error {
+	from, changes := p.move.From, p.move.Changes
+	options := maps.Collect(maps.All(overrides))
+	maps.Copy(options, changes.Options)
+	var added []string
+	for _, subnet := range p.move.To.compared().Subnets() {
+		if !slices.Contains(from.compared().Subnets(), subnet) {
+			added = append(added, subnet.String())
+		}
+	}
+	return ComposeError{
+		fmt.Errorf("network %s belongs to the Compose project %s; merge the lines above into its file, and type: docker compose up -d --force-recreate",
+			from.Name, from.Labels[projectLabel]),
+		create.ComposeChanges(from.Labels["com.docker.compose.network"], options, changes.IPv6, added),
+	}
+}
+
+// takeSubnets writes out the plugin's subnets and gateways. Docker shows 0.0.0.0/0 for some, and knows no new router.
+func (n *network) takeSubnets(subnets []status.Subnet) {
+	shown := n.IPAM.Config
+	n.IPAM.Config = nil
+	for _, actual := range subnets {
+		s := engine.Subnet{Subnet: actual.Pool.String()}
+		if i := slices.IndexFunc(shown, func(s engine.Subnet) bool { return hostrules.ParsePrefix(s.Subnet) == actual.Pool }); i >= 0 {
+			s = shown[i]
+		}
+		if actual.Gateway == "" || actual.Pool.Overlaps(hostrules.ParsePrefix(actual.Gateway)) {
+			s.Gateway = actual.Gateway
+		}
+		n.IPAM.Config = append(n.IPAM.Config, s)
+	}
+}
+
+// planUpdate adds what depends on the containers and on the host's rules.
+func (p *Plan) planUpdate() error {
+	for _, c := range p.containers { // Only a new network refuses this, so the rollback would too.
+		if err := record.CheckAllowedAddresses(c.Endpoint(p.name()).DriverOpts["allowed_addresses"]); err != nil {
+			return fmt.Errorf("container %s: %w", c.Name, err)
+		}
+	}
+	p.keepBridgeName()
+	from := p.move.From.compared()
+	if onLAN(from) && p.move.From.IPAM.Options["dhcp"] == "" && samePlugin(p.move.From.IPAM.Driver, from.Driver) {
+		p.fixAddresses()
+	}
+	p.noteVLAN()
+	p.noteLANAddresses(p.move.networksWith(p.move.To))
+	return nil
+}
+
+// keepBridgeName gives the new bridge, and that of a rollback, the present name if a rule of the host needs it.
+func (p *Plan) keepBridgeName() {
+	from := p.move.From.compared()
+	name, next := from.BridgeName(), p.move.From.successor().compared().BridgeName()
+	stopsMatching := func(m hostrules.Match) bool { return m.HasInterface(name) && !m.HasInterface(next) }
+	needsName := func(r hostrules.Rule) bool { return slices.ContainsFunc(r.Matches, stopsMatching) }
+	if !slices.ContainsFunc(p.options.Rules.List, needsName) {
+		return
+	}
+	if from.Mode() != record.ModeBridge {
+		p.notef("%sthe host's rules for %s stop matching, because that interface gets another name", compare.OpensPrefix, name)
+		return
+	}
+	p.move.From.Options[record.OptionBridgeName] = name
+	if !p.move.Changes.hasAny(record.OptionBridgeName) {
+		p.move.To.Options[record.OptionBridgeName] = name
+		p.notef("The bridge keeps the name %s, which a rule of the host uses.", name)
+	}
+}

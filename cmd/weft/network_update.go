@@ -1,0 +1,73 @@
+package main
+
+import (
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+)
+
+// networkUpdate implements `weft network update`.
+func (p program) networkUpdate(find func() (string, error)) *cobra.Command {
+	c := &cobra.Command{
+		Use: "update NETWORK", Short: "Change the options of a network, and restart its containers", Args: argCount(1, 1),
+		Long: `Change the options of a network. weft shows its plan and asks. It then stops the containers, creates the
+network again, and starts those that ran. If that fails, it goes back. If the command is killed, repeat it.
+
+Addresses, reservations, ports of weft publish, the policy and antispoof stay. The subnet, the mode, the
+parent, and what the hosts of an overlay must share cannot change. For the policy, use weft policy set.`,
+		Example: `  sudo weft network update lan -o host_access=true
+  sudo weft network update lan --ipv6
+  sudo weft network update shop -o mtu=`,
+	}
+	flags := c.Flags()
+	options := flags.StringArrayP("opt", "o", nil, "set an option, `KEY=VALUE`; KEY= removes it")
+	ipv6 := flags.Bool("ipv6", false, "add IPv6; --ipv6=false removes it")
+	yes := flags.BoolP("yes", "y", false, "restart the containers without asking")
+	wait := durationFlag(flags, "wait", 2*time.Minute, "how long names and ports may take to work again")
+	addressFlags := []string{"subnet", "gateway", "range", "ip-range", "ipam-opt", "parent"} // They exist to be refused with a reason.
+	for _, name := range addressFlags {
+		flags.String(name, "", "")
+		flags.Lookup(name).Hidden = true
+	}
+	pluginName := p.localPluginFlag(c)
+	newRunner := p.dryRunFlag(c)
+	c.RunE = func(c *cobra.Command, words []string) (err error) {
+		for _, name := range addressFlags {
+			if flags.Changed(name) {
+				return usageErrorf("--%s: cannot change, because the containers keep their addresses; remove the network, and create it again", name)
+			}
+		}
+		if words[0] == "" {
+			return usageErrorf("the network's name is empty; see weft status networks")
+		}
+		if *wait <= 0 {
+			return usageErrorf("--wait %v: too short; write a time such as 5m", *wait)
+		}
+		r := moveRequest{network: words[0], update: true, yes: *yes}
+		if r.changes.Options, err = create.ParseOptions("-o", *options); err != nil {
+			return usageError{err}
+		}
+		if flags.Changed("ipv6") {
+			r.changes.IPv6 = ipv6
+		}
+		name, err := pluginName()
+		if err != nil {
+			return err
+		}
+		socketChosen := flags.Changed("socket") || flags.Changed("state") || flags.Changed("instance")
+		driver, err := p.findDriver(c.Context(), name, find, socketChosen)
+		if err != nil {
+			return err
+		}
+		r.socket = driver.socket
+		o := migrate.Options{Driver: driver.name, Wait: *wait, Sudo: p.sudo(), Superuser: p.superuser, Endpoints: p.allEndpoints}
+		if o.Docker, err = p.dockerClient(); err != nil {
+			return err
+		}
+		return p.migrateNetwork(c.Context(), r, o, newRunner())
+	}
+	return c
+}

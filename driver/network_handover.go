@@ -1,0 +1,149 @@
+package driver
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/weftnet/weft/driver/internal/savedports"
+	"github.com/weftnet/weft/driver/parent"
+	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/handover"
+)
+
+// ExportNetwork returns what a network's successor needs from the driver, or nil if there is no such network.
+func (d *Driver) ExportNetwork(ctx context.Context, req handover.ExportRequest) (*handover.Export, error) {
+	n := d.lookup(req.Network)
+	rec, exists := d.networkRecord(req.Network)
+	if n == nil || !exists {
+		return nil, nil
+	}
+	if !req.Removing {
+		if err := d.checkCreatable(ctx, rec); err != nil {
+			return nil, fmt.Errorf("it could not be created again: %w", err)
+		}
+	}
+	x := &handover.Export{Defaults: d.chosenOptions(rec, d.routerRecord(n).Follow), Overrides: map[string]string{}}
+	x.State = handover.State{Predecessors: []string{rec.ID}, PolicySet: rec.PolicySet, HostAddrs: rec.Host.Addrs}
+	if rec.PolicySet != 0 {
+		x.State.Policy = rec.Options.Policy.String()
+		x.Overrides = record.PolicyOptions(rec.Options.Policy)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if n.antispoof != "" {
+		x.Overrides["antispoof"] = strconv.FormatBool(!rec.Options.NoAntispoof)
+	}
+	x.State.Unchecked = n.antispoof == antispoofFormer
+	x.UnsavedPorts = d.unsavedPortsLocked(n)
+	if req.Removing { // The saved ports must wait for the successor, whatever the IPAM option keep says.
+		n.keepTime = max(n.keepTime, savedports.DefaultTime)
+	}
+	return x, nil
+}
+
+// checkCreatable repeats the checks of a new network that an existing one may no longer pass.
+func (d *Driver) checkCreatable(ctx context.Context, rec record.Network) error {
+	t := d.traits(rec)
+	switch misreads := rec.Options.Misreads(); {
+	case len(misreads) > 0:
+		return misreads[0]
+	case t.Parent && t.LAN != "" && rec.Parent() != rec.Options.Parent:
+		return fmt.Errorf("its parent is now %s instead of %s; remove the network, and create it there", rec.Parent(), rec.Options.Parent)
+	case t.Parent:
+		rec.Parents = nil
+		return parent.Find(ctx, d.host, &rec, t)
+	case t.Spans:
+		rec.Options.VNI = rec.VNI
+		rec.Options.Encrypted, _ = record.ParseEncryption(encryptionOption(rec)) // The value is valid.
+		return d.cluster.Admit(ctx, &rec)
+	}
+	return nil
+}
+
+func encryptionOption(rec record.Network) string {
+	return cmp.Or(string(rec.Options.Encrypted), "false")
+}
+
+// chosenOptions returns the options whose defaults depend on the plugin's settings, the cluster or the LAN.
+func (d *Driver) chosenOptions(rec record.Network, followsRouter *bool) map[string]string {
+	options := map[string]string{}
+	if rec.Options.HostFirewall || d.addsHostFirewall(rec, nil) {
+		options[record.OptionHostFirewall] = strconv.FormatBool(rec.Options.HostFirewall)
+	}
+	t := d.traits(rec)
+	if t.Spans {
+		options[record.OptionVNI] = fmt.Sprint(rec.VNI)
+		options[record.OptionEncrypted] = encryptionOption(rec)
+	}
+	if t.Parent {
+		options["parent"] = rec.Options.Parent
+	}
+	if t.Parent && followsRouter != nil {
+		options[record.OptionFollowRouter] = strconv.FormatBool(*followsRouter)
+	}
+	return options
+}
+
+// unsavedPortsLocked returns the open ports of `weft publish` that a network's containers lose when they stop.
+// The caller holds d.mu.
+func (d *Driver) unsavedPortsLocked(n *network) map[string][]string {
+	networks, ports := d.portNetworksLocked(), map[string][]string{}
+	for id, e := range n.endpoints {
+		container := append(d.siblingRecordsLocked(e), e.rec)
+		for _, m := range e.rec.Added {
+			isOpen := func(o record.Endpoint) bool { return savedports.IsOpen(networks, o, m) }
+			if slices.ContainsFunc(container, isOpen) && !d.savedPorts.IsSaved(id, m) {
+				ports[id] = append(ports[id], m.String())
+			}
+		}
+	}
+	return ports
+}
+
+// ImportNetwork gives a network the driver's part of its predecessors' state.
+func (d *Driver) ImportNetwork(ctx context.Context, req handover.ImportRequest) error {
+	n, rec, err := d.lookupWithRecord(req.Network)
+	if err != nil {
+		return err
+	}
+	err = join(d.importPolicy(ctx, n, req.State), d.savedPorts.HandOver(ctx, req.State.Predecessors, rec.ID))
+	if req.State.Unchecked && rec.Options.NoAntispoof {
+		err = join(err, d.Uncheck(ctx, rec.ID))
+	}
+	if len(req.State.HostAddrs) > 0 {
+		err = join(err, d.Expose(ctx, rec.ID, req.State.HostAddrs))
+	}
+	return err
+}
+
+// importPolicy restores a policy with its timestamp. Without that, the older policy of a returning host would replace
+// it; with a new one, it would replace a later policy.
+func (d *Driver) importPolicy(ctx context.Context, n *network, s handover.State) error {
+	d.change.Lock()
+	defer d.change.Unlock()
+	if n.deleting || s.PolicySet <= n.rec.PolicySet { // Holding d.change keeps both from changing.
+		return nil
+	}
+	p, err := policy.Parse(s.Policy)
+	if err != nil {
+		return err
+	}
+	return d.setPolicyLocked(ctx, n, p, s.PolicySet)
+}
+
+// SubnetsOf returns the subnets of a network, and the LAN or tenant by which the IPAM finds their pools.
+func (d *Driver) SubnetsOf(id string) (lan string, subnets []netip.Prefix) {
+	rec, exists := d.networkRecord(id)
+	if !exists {
+		return "", nil
+	}
+	for _, s := range rec.Subnets {
+		subnets = append(subnets, s.Pool)
+	}
+	return d.scope(rec), subnets
+}

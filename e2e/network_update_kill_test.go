@@ -1,0 +1,147 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/releasetest"
+)
+
+const (
+	guardPolicy = "policy=closed\nallow any -> * tcp 80\n"
+	// refusedByPlugin passes the checks of the command, and so leads to a rollback.
+	refusedByPlugin = "-o com.docker.network.bridge.name=lan0"
+)
+
+// guardedNetwork creates a network that is open by its options, and closed by commands. Of the ports of db, the policy
+// admits 8080, which is from weft publish, and not 8081.
+func (h sharedHost) guardedNetwork(t *testing.T) {
+	t.Helper()
+	h.e.WeftNetwork(t, "shop", "-o", "antispoof=false")
+	h.e.Run(t, "db", "--network", "shop", "--restart", "always", "-p", "8081:81", harness.Image, "/probe", "serve", "tcp:80", "tcp:81")
+	h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8081", "db")
+	h.e.SetPolicy(t, "shop", guardPolicy)
+	h.weft(t, "network antispoof shop on")
+	h.weft(t, "publish db 8080:80")
+}
+
+// checkGuarded starts db if that is possible, as a user or a restart policy might, and checks that it is protected.
+func (h sharedHost) checkGuarded(t *testing.T) {
+	t.Helper()
+	_, startErr := h.e.Docker("start", "db")
+	status, err := h.e.Status()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range status.Networks {
+		if n.Options["policy"] != "closed" || n.Options["antispoof"] != "" {
+			t.Fatalf("the network has the options %v", n.Options)
+		}
+	}
+	t.Logf("the start of db: %v", startErr)
+	out, err := harness.Output(h.e.LAN.Client.InNet(harness.Suite.Probe, "dial", "-timeout", "500ms", "tcp", harness.Host4+":8081"))
+	if err != nil || !strings.Contains(out, `"err"`) {
+		t.Fatalf("the closed port: %s, %v", out, err)
+	}
+}
+
+func (h sharedHost) checkGuardedAndUp(t *testing.T) {
+	t.Helper()
+	h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8080", "db")
+	h.checkGuarded(t)
+}
+
+// killedAfter returns a host on which weft is killed when its call of docker with that number has ended.
+func (h sharedHost) killedAfter(t *testing.T, call int) sharedHost {
+	t.Helper()
+	h.path = filepath.Join(h.e.Dir, "killing")
+	script := fmt.Sprintf("#!/bin/sh\nPATH=${PATH#*:}\necho >>\"$0.calls\"\nif [ $(wc -l <\"$0.calls\") = %d ]; then %s; fi\nexec docker \"$@\"\n", call, killWeft)
+	const install = `mkdir -p "$0" && cd "$0" && rm -f docker.calls && printf %s "$1" >docker && chmod +x docker`
+	if out, err := h.try("sh", "-c", install, h.path, script); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return h
+}
+
+func TestNetworkUpdateStaysClosedAfterKillAtEveryStep(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "two updates for each step")
+	h := sharedHost{newComposeProject(t)}
+	h.guardedNetwork(t)
+	h.weft(t, "address reserve later "+h.e.Address(t, "db", "shop")+"0 02:00:00:00:00:77")
+	for _, run := range []struct {
+		flags, end string
+		calls      int
+	}{{"", "is updated", 5}, {refusedByPlugin, "is as it was", 7}} {
+		for call := 1; call <= run.calls; call++ {
+			command := fmt.Sprintf("network update shop -y -o mtu=%d %s", 1400+call, run.flags)
+			h.killedAfter(t, call).weft(t, command, "killed")
+			h.checkGuarded(t)
+			h.weft(t, command, "did not finish", run.end)
+			h.checkGuardedAndUp(t)
+		}
+		h.killedAfter(t, run.calls+1).weft(t, "network update shop -y -o mtu=1300 "+run.flags, run.end) // No step was left out.
+	}
+	h.weft(t, "status --json", "02:00:00:00:00:77")
+
+	const afterRemoval, afterCreation = 2, 3
+	h.killedAfter(t, afterCreation).weft(t, "network update shop -y -o mtu=1350", "killed")
+	h.weft(t, "doctor", "weft network update shop -o mtu=1350")
+	h.weft(t, "migrate --network shop --undo -y", "weft network update shop -o mtu=1350", "exit status 1")
+	h.e.SetPolicy(t, "shop", guardPolicy+"deny 203.0.113.9 -> *\n")
+	h.weft(t, "network update shop -y", "is updated")
+	if options := h.docker(t, "network inspect -f {{.Options}} shop"); !strings.Contains(options, "203.0.113.9") {
+		t.Errorf("the policy from after the kill is lost: %s", options)
+	}
+
+	const releaseWithoutUpdate = "2f853fcc"
+	earlier := filepath.Join(h.e.Dir, "weft-1.1.0")
+	if _, err := harness.Output(exec.Command("cp", releasetest.Build(t, releaseWithoutUpdate), earlier)); err != nil {
+		t.Fatal(err)
+	}
+	h.killedAfter(t, afterRemoval).weft(t, "network update shop -y -o mtu=1360", "killed")
+	if out, err := h.try(earlier, "migrate", "--network", "shop", "--yes"); err != nil {
+		t.Fatalf("1.1.0 does not finish the update: %v: %s", err, out)
+	}
+	h.checkGuarded(t)
+
+	h.docker(t, "network create proxy")
+	h.e.Run(t, "web", "--network", "proxy", "-p", "8090:80")
+	if out, err := h.killedAfter(t, afterRemoval).try(earlier, "migrate", "--network", "proxy", "--yes"); err == nil {
+		t.Fatalf("not killed: %s", out)
+	}
+	h.weft(t, "migrate --network proxy --yes", "did not finish", "now uses weft")
+	h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8090", "web")
+}
+
+func TestNetworkUpdateStaysClosedAfterPowerCutAtEveryStep(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "a boot for each step")
+	for _, loss := range harness.Losses {
+		t.Run("losing "+string(loss), func(t *testing.T) {
+			t.Parallel()
+			h := sharedHost{newCutProject(t).composeProject}
+			h.guardedNetwork(t)
+			const args = "network update shop -y -o mtu=1400"
+			command := append([]string{"nsenter", "--mount=/proc/1/ns/mnt", harness.Suite.Weft}, strings.Fields(args)...)
+			for _, cut := range h.e.RecordPowerCuts(t, loss, command...) {
+				t.Logf("power cut after %s", cut.After)
+				h.e.BootFrom(t, cut)
+				cut.Discard()
+				h.e.WaitPlugin(t)
+				h.checkGuarded(t)
+				h.weft(t, args)
+				h.checkGuarded(t)
+				if harness.Suite.Version.Major >= 29 { // On earlier engines, any boot ends the port.
+					h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8080", "db")
+				}
+			}
+		})
+	}
+}
