@@ -128,20 +128,30 @@ func TestNetworkUpdateStaysClosedAfterPowerCutAtEveryStep(t *testing.T) {
 			t.Parallel()
 			h := sharedHost{newCutProject(t).composeProject}
 			h.guardedNetwork(t)
-			const args = "network update shop -y -o mtu=1400"
-			command := append([]string{"nsenter", "--mount=/proc/1/ns/mnt", harness.Suite.Weft}, strings.Fields(args)...)
-			for _, cut := range h.e.RecordPowerCuts(t, loss, command...) {
-				t.Logf("power cut after %s", cut.After)
-				h.e.BootFrom(t, cut)
-				cut.Discard()
-				h.e.WaitPlugin(t)
-				h.checkGuarded(t)
-				h.weft(t, args)
-				h.checkGuarded(t)
-				if harness.Suite.Version.Major >= 29 { // On earlier engines, any boot ends the port.
-					h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8080", "db")
-				}
-			}
+			h.checkGuardedAtEveryCut(t, loss, "-o mtu=1400", "<nil>")
+			h.checkGuardedAtEveryCut(t, loss, refusedByPlugin, "is as it was")
 		})
+	}
+}
+
+// checkGuardedAtEveryCut boots from a power cut after each step of an update, and repeats it, which must end as given.
+func (h sharedHost) checkGuardedAtEveryCut(t *testing.T, loss harness.Loss, flags, end string) {
+	t.Helper()
+	args := "network update shop -y " + flags
+	cuts := h.e.RecordPowerCuts(t, loss, "nsenter", "--mount=/proc/1/ns/mnt", "sh", "-c", harness.Suite.Weft+" "+args+" || true")
+	if len(cuts) < 5 {
+		t.Fatalf("only %d steps", len(cuts))
+	}
+	for _, cut := range cuts {
+		t.Logf("power cut after %s", cut.After)
+		h.e.BootFrom(t, cut)
+		cut.Discard()
+		h.e.WaitPlugin(t)
+		h.checkGuarded(t)
+		h.weft(t, args, end)
+		h.checkGuarded(t)
+		if harness.Suite.Version.Major >= 29 { // On earlier engines, any boot ends the port.
+			h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8080", "db")
+		}
 	}
 }
