@@ -42,6 +42,7 @@ func TestCommandsValidateArgumentsAndPrintUsage(t *testing.T) {
 		{"version --json", 0, `{"Version":"` + release.Version + `","Commit":"` + commit + `","Go":"go1`, ""},
 		{"version -json", 0, `{"Version":"` + release.Version + `"`, ""},
 		{"version now", 2, "", "version now: wrong number of arguments; write weft version"},
+		{"network update lan host_access=false", 2, "", "write -o host_access=false"},
 		{"version --yaml", 2, "", "yaml"},
 		{"status neighbors", 2, "", "choose from networks, endpoints, pools, peers"},
 		{"status -jsno", 2, "", "-jsno"},

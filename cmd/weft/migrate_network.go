@@ -99,7 +99,9 @@ func (p program) migrateNetwork(ctx context.Context, r moveRequest, o migrate.Op
 			return err
 		}
 	}
+	release := p.outlastInterrupts()
 	report, err := plan.Run(ctx, runner)
+	release()
 	p.printMigration(report)
 	return err
 }

@@ -1,18 +1,21 @@
 package main
 
 import (
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
 // networkUpdate implements `weft network update`.
 func (p program) networkUpdate(find func() (string, error)) *cobra.Command {
 	c := &cobra.Command{
-		Use: "update NETWORK", Short: "Change the options of a network, and restart its containers", Args: argCount(1, 1),
+		Use: "update NETWORK", Short: "Change the options of a network, and restart its containers", Args: checkUpdateArgs,
 		Long: `Change the options of a network. weft shows its plan and asks. It then stops the containers, creates the
 network again, and starts those that ran. If that fails, it goes back. If the command is killed, repeat it.
 
@@ -70,4 +73,14 @@ parent, and what the hosts of an overlay must share cannot change. For the polic
 		return p.migrateNetwork(c.Context(), r, o, newRunner())
 	}
 	return c
+}
+
+// checkUpdateArgs accepts one network, and recognizes an option without its flag.
+func checkUpdateArgs(c *cobra.Command, words []string) error {
+	for _, word := range words {
+		if len(words) > 1 && strings.Contains(word, "=") {
+			return fmt.Errorf("%s: each option needs -o; write %s", word, steps.Line("-o", word))
+		}
+	}
+	return argCount(1, 1)(c, words)
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/weftnet/weft/internal/input"
 )
@@ -14,12 +15,16 @@ func (p program) confirm(ctx context.Context, question string) bool {
 	answer := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(p.in).ReadString('\n')
-		answer <- input.Keyword(line)
+		answer <- line
 	}()
+	var line string
 	select {
-	case word := <-answer:
-		return word == "y" || word == "yes"
+	case line = <-answer:
 	case <-ctx.Done():
-		return false
 	}
+	if echoed := isTerminal(p.in) && strings.HasSuffix(line, "\n"); !echoed {
+		_, _ = fmt.Fprintln(p.err)
+	}
+	word := input.Keyword(line)
+	return word == "y" || word == "yes"
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
@@ -89,6 +90,9 @@ func (p program) showStatus(ctx context.Context, sockets []string, v statusView)
 	var found []any
 	text := v.output == "" || v.output == "wide"
 	overview := v.output == "" && len(v.Sections) == 0 && p.onTerminal()
+	if text && p.onTerminal() {
+		p.printUnfinishedMoves(ctx)
+	}
 	networks, containers, err := p.engineNames(ctx, slices.ContainsFunc(v.filters, filtersByName))
 	if err != nil {
 		return err
@@ -121,6 +125,15 @@ func (p program) showStatus(ctx context.Context, sockets []string, v statusView)
 		failures = append(failures, p.printDocument(all, v.output == "yaml"))
 	}
 	return errors.Join(failures...)
+}
+
+// printUnfinishedMoves tells of interrupted moves and updates. The plugin does not know them.
+func (p program) printUnfinishedMoves(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second) // The directories are also found while Docker hangs.
+	defer cancel()
+	for _, finding := range doctor.UnfinishedMoves(p.dataRoots(ctx)) {
+		_, _ = fmt.Fprintf(p.out, "%s\n\n", p.wrapped(finding.String(), layout.Width(p.out)))
+	}
 }
 
 // printStatus prints a plugin's status as text. Unless the form is wide, it fits the terminal.

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"os"
 	"os/signal"
 	"syscall"
 
@@ -20,6 +22,22 @@ func (p program) stepRunner(dryRun bool) steps.Runner {
 	p.allowUndo()
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // A lost terminal or pipe must not stop a change halfway.
 	return steps.Runner{Out: p.out, DryRun: dryRun}
+}
+
+// outlastInterrupts answers each Ctrl-C with a line, until release is called. The first still cancels the command's
+// context, but a second does not end the process.
+func (p program) outlastInterrupts() (release func()) {
+	interrupts := make(chan os.Signal, 1)
+	signal.Notify(interrupts, syscall.SIGINT)
+	go func() {
+		for range interrupts {
+			_, _ = fmt.Fprintln(p.err, "\nweft: undoing what is unfinished, so that the containers come back; wait, or kill weft and repeat the command")
+		}
+	}()
+	return func() {
+		signal.Stop(interrupts)
+		close(interrupts)
+	}
 }
 
 // sudo returns what this user types before a command that needs root. A host where root logs in may lack sudo.

@@ -7,6 +7,13 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
 )
 
+// UnfinishedMoves returns a finding for each unfinished move or update in the data directories of engines.
+func UnfinishedMoves(roots []string) []health.Finding {
+	f := Facts{Roots: roots}
+	f.readUnfinishedMoves()
+	return checkUnfinishedMoves(f)
+}
+
 // readUnfinishedMoves reads the journals of weft migrate --network.
 func (f *Facts) readUnfinishedMoves() {
 	for _, root := range f.Roots {
@@ -20,7 +27,7 @@ func (f *Facts) readUnfinishedMoves() {
 
 func checkUnfinishedMoves(f Facts) (list []health.Finding) {
 	for _, move := range f.unfinishedMoves {
-		finding := health.MoveUnfinished.Of("network "+move.Network, "its move to %s was interrupted, or is still running", move.Destination)
+		finding := health.MoveUnfinished.Of("network "+move.Network, "its %s was interrupted, or is still running", move.Action)
 		advice := move.Finish
 		if move.Reverse != "" {
 			advice += "; or, to go back: " + move.Reverse

@@ -147,7 +147,9 @@ func portChanges(service string, old, now listeners) (list []Change) {
 	}
 	for _, how := range sortedKeys(ports) {
 		text := fmt.Sprintf("%s publishes %s %s", service, strings.Join(ports[how], ", "), how)
-		list = append(list, Change{text, text, opens[how]})
+		change := Change{text, text, opens[how]} // Journals store the subject, so only the text is reworded.
+		change.Text = strings.Replace(text, " instead of no address", ", and did not before", 1)
+		list = append(list, change)
 	}
 	return list
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -169,7 +170,7 @@ func (sc Scope) await(ctx context.Context, probes []Probe) (healthPending bool, 
 	for {
 		select {
 		case <-ctx.Done():
-			return false, fmt.Errorf("the check was interrupted: %w", context.Cause(ctx))
+			return false, fmt.Errorf("the check was %w", steps.Interrupted(ctx))
 		case <-time.After(probeInterval):
 		}
 		all, err := sc.Docker.Containers(context.WithoutCancel(ctx))

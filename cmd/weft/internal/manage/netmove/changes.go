@@ -63,6 +63,9 @@ func (c Changes) check(n network) error {
 	mode := n.compared().Mode()
 	for _, key := range c.keys() {
 		switch {
+		case slices.Contains(policyOptions, key) && onLAN(n.compared()):
+			return fmt.Errorf("-o %s: mode %s has no policy, because frames between its containers do not pass the host's firewall; "+
+				"for a policy, use a bridge network", key, mode)
 		case slices.Contains(policyOptions, key):
 			return fmt.Errorf("-o %s: the policy of a weft network changes without a restart; write it to a file, and type: %s FILE",
 				key, steps.Line("weft policy set", n.Name))
@@ -109,13 +112,22 @@ func (c Changes) apply(n network) network {
 	return n
 }
 
+// sameValue reports whether two values of an option are equal, or one is true or false and the other a spelling of it.
+func sameValue(a, b string) bool {
+	spells := func(text, word string) bool {
+		value, ok := input.Bool(text)
+		return ok && strconv.FormatBool(value) == word
+	}
+	return a == b || spells(a, b) || spells(b, a)
+}
+
 // describe returns a line for each change to a network.
 func (c Changes) describe(from network) (lines []string) {
 	for _, key := range c.keys() {
 		switch old, now := from.Options[key], c.Options[key]; {
 		case now == "":
 			lines = append(lines, "Removes: "+key)
-		case old == "" || old == now:
+		case old == "" || sameValue(old, now):
 			lines = append(lines, fmt.Sprintf("Sets: %s=%s", key, now))
 		default:
 			lines = append(lines, fmt.Sprintf("Sets: %s=%s instead of %s", key, now, old))

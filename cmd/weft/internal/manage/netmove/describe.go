@@ -124,6 +124,21 @@ func (p *Plan) noteDifferences() {
 	}
 }
 
+// noteRandomPorts names the running containers whose host ports are chosen at each start.
+func (p *Plan) noteRandomPorts() {
+	for _, c := range p.containers {
+		random := c.HostConfig.PublishAllPorts
+		for _, bindings := range c.HostConfig.PortBindings {
+			for _, b := range bindings {
+				random = random || b.HostPort == "" || b.HostPort == "0" || strings.Contains(b.HostPort, "-")
+			}
+		}
+		if random && c.State.Running {
+			p.notef("The host ports of %s that you have not chosen may change.", c.Name)
+		}
+	}
+}
+
 func (p *Plan) noteVLAN() {
 	if parent := p.move.From.Options["parent"]; strings.Contains(parent, ".") {
 		p.notef("If the driver has created %s, it is created again. Addresses and interfaces that you have put on it are then lost.", parent)

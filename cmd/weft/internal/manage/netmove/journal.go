@@ -77,8 +77,8 @@ func loadJournal(path string) (j journal, err error) {
 
 // Unfinished is a move that was interrupted, or is still running.
 type Unfinished struct {
-	Network, Destination string
-	Finish, Reverse      string // Finish and Reverse are the commands that end the move. An update has no Reverse.
+	Network, Action string // Action is "update", or such as "move to weft".
+	Finish, Reverse string // Finish and Reverse are the commands that end the move. An update has no Reverse.
 }
 
 // FindUnfinished reads the journal in an engine's data directory. It takes no lock, and needs no running engine.
@@ -91,10 +91,10 @@ func FindUnfinished(dataRoot string) (move Unfinished, found bool, err error) {
 		return move, false, err
 	}
 	if j.Handover != nil {
-		return Unfinished{Network: j.From.Name, Destination: "other options", Finish: j.command(false)}, true, nil
+		return Unfinished{Network: j.From.Name, Action: "update", Finish: j.command(false)}, true, nil
 	}
 	return Unfinished{
-		Network: j.From.Name, Destination: j.To.driverText(),
+		Network: j.From.Name, Action: "move to " + j.To.driverText(),
 		Finish: j.command(j.leavesWeft()), Reverse: j.command(!j.leavesWeft()),
 	}, true, nil
 }

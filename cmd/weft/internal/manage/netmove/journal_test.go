@@ -44,7 +44,7 @@ func TestStoredJournalIsFinished(t *testing.T) {
 + docker network rm -- proxy
 + docker network create -d weft:latest --ipam-driver weft:latest --subnet 172.18.0.0/16 --gateway 172.18.0.1 -o egress=engine --label owner=me --attachable -- proxy
 + docker network connect --alias resolver proxy dns
-+ docker network connect --alias web --alias web --alias www proxy web
++ docker network connect --alias web --alias www proxy web
 + docker start dns web side
 `
 	if out.String() != want {
@@ -67,7 +67,7 @@ func TestDamagedJournalIsNamed(t *testing.T) {
 func TestUnfinishedUndoIsFoundWithItsCommands(t *testing.T) {
 	p := planWithJournal(t, []byte(`{"From":{"Name":"lan","Driver":"other"},"To":{"Name":"lan","Driver":"macvlan"}}`))
 	want := Unfinished{
-		Network: "lan", Destination: "Docker's macvlan driver",
+		Network: "lan", Action: "move to Docker's macvlan driver",
 		Finish: "weft migrate --network lan --undo --plugin other", Reverse: "weft migrate --network lan --plugin other",
 	}
 	if got, _, err := FindUnfinished(p.info.DockerRootDir); got != want {

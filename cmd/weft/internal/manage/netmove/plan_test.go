@@ -24,7 +24,7 @@ func decode[T any](t *testing.T, text string) (value T) {
 func TestImmovableNetworksAreRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"Driver":"macvlan","Scope":"swarm"}`:                                                 "belongs to a swarm",
-		`{"Name":"host"}`:                                                                      "needs no move",
+		`{"Name":"host"}`:                                                                      "stays as it is",
 		`{"Driver":"null","ConfigOnly":true}`:                                                  "--config-from",
 		`{"Driver":"other","Scope":"local"}`:                                                   "only bridge",
 		`{"Scope":"local","Labels":{"com.docker.compose.project":"shop"}}`:                     "project shop",

@@ -29,7 +29,7 @@ func (p *Plan) checkNetwork(ctx context.Context) error {
 	project := n.Labels[projectLabel]
 	switch {
 	case slices.Contains([]string{"host", "none", compare.GatewayBridge}, n.Name):
-		return fmt.Errorf("network %s is Docker's own, and needs no move; name a network that you have created", n.Name)
+		return fmt.Errorf("network %s is Docker's own, and stays as it is; name a network that you have created", n.Name)
 	case n.Name == "bridge":
 		return fmt.Errorf("network %s is Docker's own, and cannot be replaced; %s", n.Name, byHand)
 	case n.ConfigOnly:
@@ -59,7 +59,7 @@ func (p *Plan) checkSameOptions() error {
 	if applies && p.options.Egress != n.Egress() {
 		wanted.Options["egress"] = p.options.Egress
 	}
-	if maps.Equal(wanted.apply(from).Options, from.Options) {
+	if maps.EqualFunc(wanted.apply(from).Options, from.Options, sameValue) {
 		return nil
 	}
 	move := journal{From: from, To: from}
@@ -96,7 +96,8 @@ func (n network) checkContainer(c engine.Container) error {
 		return fmt.Errorf("container %s is paused; type: docker unpause %[1]s", c.Name)
 	case n.namedByID(c) && c.Project.Name != "": // Compose 2.26 does this for every external network.
 		return fmt.Errorf("container %s names the network by its ID, which will change; "+
-			"recreate the project %s with Compose 2.40 or later, or see docs/older-engines.md", c.Name, c.Project.Name)
+			"in the project %s, type docker compose down (anonymous volumes start empty afterwards), this command, and docker compose up -d; "+
+			"or recreate it with Compose 2.40 or later; before a move, see docs/older-engines.md for ports that would open", c.Name, c.Project.Name)
 	case n.namedByID(c):
 		return fmt.Errorf("container %s names the network by its ID, which will change; create it again with %s", c.Name, steps.Line("--network", n.Name))
 	}

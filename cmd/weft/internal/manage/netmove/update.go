@@ -69,7 +69,7 @@ func (p *Plan) readUpdate(ctx context.Context) error {
 			from.Name, p.options.Sudo+steps.Line("weft expose", from.Name, "--remove"))
 	}
 	p.noteEffects(networks[i])
-	p.unchanged = maps.Equal(from.Options, p.move.To.Options) && from.EnableIPv6 == p.move.To.EnableIPv6
+	p.unchanged = maps.EqualFunc(from.Options, p.move.To.Options, sameValue) && from.EnableIPv6 == p.move.To.EnableIPv6
 	_, err = p.presentID(ctx)
 	return err
 }
@@ -86,8 +86,12 @@ func (p *Plan) noteEffects(n status.Network) {
 		p.notef("Changes: with egress=%s, the network opens no ports of weft publish", egress)
 	}
 	servesNames, _ := input.Bool(p.move.Changes.Options["dns"])
-	if servesNames && n.Mode == record.ModeOverlay && len(n.Subnets) > 0 {
-		p.notef("For names across hosts, update the other hosts too. Containers need --dns %s.", cmp.Or(n.Subnets[0].Gateway, "with the gateway's address"))
+	if servesNames && n.Mode == record.ModeOverlay {
+		p.notef("For names across hosts, update the other hosts too.")
+	}
+	if servesNames && len(n.Subnets) > 0 {
+		server := cmp.Or(n.Subnets[0].Gateway, "and the gateway's address")
+		p.notef("To look up weft's names, existing containers must be recreated with --dns %s, unless they have it.", server)
 	}
 }
 
@@ -165,6 +169,7 @@ func (p *Plan) planUpdate() error {
 		p.fixAddresses()
 	}
 	p.noteVLAN()
+	p.noteRandomPorts()
 	p.noteLANAddresses(p.move.networksWith(p.move.To))
 	return nil
 }

@@ -44,13 +44,21 @@ type Runner struct {
 func (r Runner) Run(ctx context.Context, list ...Step) error {
 	for i, s := range list {
 		if ctx.Err() != nil {
-			return r.rollBack(ctx, list[:i], fmt.Errorf("interrupted: %w", context.Cause(ctx)))
+			return r.rollBack(ctx, list[:i], Interrupted(ctx))
 		}
 		if err := r.run(ctx, s); err != nil {
 			return r.rollBack(ctx, list[:i], err)
 		}
 	}
 	return nil
+}
+
+// Interrupted returns the error of a command whose context has ended.
+func Interrupted(ctx context.Context) error {
+	if errors.Is(ctx.Err(), context.Canceled) { // The cause would only repeat that there was a signal.
+		return errors.New("interrupted")
+	}
+	return fmt.Errorf("interrupted: %w", context.Cause(ctx))
 }
 
 func (r Runner) run(ctx context.Context, s Step) error {
