@@ -38,7 +38,7 @@ func TestAcquireExplainsWhyLinkIsUnusable(t *testing.T) {
 			t.Errorf("%s: %v; want %q", link, err, want)
 		}
 	}
-	check(shortTimeoutClient(), "none0", lan4, "DHCP on none0: there is no such link; check the name, or set --subnet if")
+	check(shortTimeoutClient(), "none0", lan4, "DHCP on none0: there is no such link; connect the card")
 	check(noRetryClient(), "a-name-that-is-too-long", lan4, "is not the name of a link")
 	check(noRetryClient(), "lo", lan4, "the link is not Ethernet")
 

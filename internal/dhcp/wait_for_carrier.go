@@ -15,7 +15,8 @@ import (
 // weft starts.
 var ErrLinkNotReady = errors.New("the link is not usable yet")
 
-var errNoLink = notYet("there is no such link; check the name, or set --subnet if the network is to create the link (a VLAN)")
+// ErrNoLink means that the host has no link of the given name.
+var ErrNoLink error = notYet("there is no such link; connect the card, or check its name with `ip link`")
 
 // linkPoll is the interval between checks of a link that is not ready.
 const linkPoll = 50 * time.Millisecond
@@ -28,7 +29,7 @@ func (x *exchange) dial(ctx context.Context, s Identity, within time.Duration, p
 		if !patient || !errors.Is(err, ErrLinkNotReady) || time.Now().After(end) {
 			return err
 		}
-		if errors.Is(err, errNoLink) && x.client.MayAwaitLink != nil && !x.client.MayAwaitLink(ctx, x.link) {
+		if errors.Is(err, ErrNoLink) && x.client.MayAwaitLink != nil && !x.client.MayAwaitLink(ctx, x.link) {
 			return err
 		}
 		if !supervise.Sleep(ctx, linkPoll) {
@@ -54,7 +55,7 @@ func usable(fd int, link string) (int, error) {
 	}
 	switch {
 	case errors.Is(err, unix.ENODEV):
-		return 0, errNoLink
+		return 0, ErrNoLink
 	case err != nil:
 		return 0, fmt.Errorf("look up link: %w", err)
 	case flags&unix.IFF_LOOPBACK != 0 || hardware != unix.ARPHRD_ETHER:

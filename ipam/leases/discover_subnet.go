@@ -2,6 +2,7 @@ package leases
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 
@@ -37,7 +38,7 @@ func (h *Host) DiscoverSubnet(
 		return given, netip.Prefix{}, nil
 	}
 	if err != nil {
-		return subnet, router, fmt.Errorf("ipam option dhcp=%s: %w", link, err)
+		return subnet, router, discoveryError(link, err)
 	}
 	a := l.Address.Addr()
 	subnet = l.Address.Masked()
@@ -75,6 +76,14 @@ func (h *Host) DiscoverSubnet(
 	return subnet, router, nil
 }
 
+// discoveryError describes a failed query for the subnet of a new network.
+func discoveryError(link string, err error) error {
+	if errors.Is(err, dhcp.ErrNoLink) {
+		return fmt.Errorf("ipam option dhcp=%s: %w; set --subnet if the network is to create the link (a VLAN)", link, err)
+	}
+	return fmt.Errorf("ipam option dhcp=%s: %w", link, err)
+}
+
 // Router queries the DHCP server on a link for the router of a subnet.
 func (h *Host) Router(ctx context.Context, link string, client dhcp.Identity, subnet netip.Prefix) (netip.Addr, error) {
 	l, err := h.Offer(ctx, link, client, subnet.Addr().Is6())
@@ -98,7 +107,7 @@ const lanBits = 64
 func (h *Host) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Identity, host []netip.Prefix) (netip.Prefix, error) {
 	l, err := h.Offer(ctx, link, client, true)
 	if err != nil {
-		return netip.Prefix{}, fmt.Errorf("ipam option dhcp=%s: %w", link, err)
+		return netip.Prefix{}, discoveryError(link, err)
 	}
 	a := l.Address.Addr()
 	subnet := netip.PrefixFrom(a, lanBits).Masked()
