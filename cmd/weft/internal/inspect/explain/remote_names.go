@@ -22,12 +22,15 @@ func (src Sources) remoteReceivers(q Question) []matrix.Member {
 	sender, _, _ := resolveSide(src.Engine, q.From) // Collect reports a wrong sender
 	var reachable, unreachable []matrix.Member
 	for _, n := range src.Overlays {
-		if !slices.ContainsFunc(sender.Endpoints, func(e engine.Endpoint) bool { return e.Network == n.ID }) {
+		at := slices.IndexFunc(sender.Endpoints, func(e engine.Endpoint) bool { return e.Network == n.ID })
+		if at < 0 {
 			continue
 		}
 		for _, m := range n.Members {
 			switch {
 			case len(m.Addrs) == 0 || !advertisesName(m, dnsName(q.To)):
+			case !inSubnets(src.networksOf(sender.Endpoints[at:at+1]), m.Addrs): // Another host must not direct probes out of the network.
+			case m.Unreachable && hasSuccessor(n, m):
 			case m.Unreachable:
 				unreachable = append(unreachable, m)
 			default:
@@ -39,6 +42,25 @@ func (src Sources) remoteReceivers(q Question) []matrix.Member {
 		}
 	}
 	return unreachable
+}
+
+// inSubnets reports whether each address is in a subnet of one of the networks.
+func inSubnets(networks []status.Network, addrs []netip.Addr) bool {
+	var subnets []status.Subnet
+	for _, n := range networks {
+		subnets = append(subnets, n.Subnets...)
+	}
+	for _, a := range addrs {
+		if !slices.ContainsFunc(subnets, func(s status.Subnet) bool { return s.Pool.Contains(a) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasSuccessor reports whether a container of a reachable host has the address that an unreachable one last had.
+func hasSuccessor(n matrix.Network, lost matrix.Member) bool {
+	return slices.ContainsFunc(n.Members, func(m matrix.Member) bool { return !m.Unreachable && slices.Contains(m.Addrs, lost.Addrs[0]) })
 }
 
 // advertisesName reports whether a container has a name, which may be NAME.HOST.

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -15,6 +17,8 @@ func TestRemoteNameLeadsToAddressAndNamesItsHosts(t *testing.T) {
 	}
 	one, two, off := db("One", "10.1.0.1"), db("two\nDo: x", "10.1.0.2"), db("off", "10.1.0.3")
 	off.Unreachable = true
+	var host hoststatus.Host
+	host.Networks = []status.Network{{ID: "blue", Subnets: []status.Subnet{{Pool: netip.MustParsePrefix("10.1.0.0/24")}}}}
 	for name, c := range map[string]struct {
 		to, local, addr, note string
 		members               []matrix.Member
@@ -27,10 +31,13 @@ func TestRemoteNameLeadsToAddressAndNamesItsHosts(t *testing.T) {
 		"also here":          {to: "db", local: "running", members: []matrix.Member{one}, note: "on this host and on One"},
 		"stopped here":       {to: "db", local: "exited", members: []matrix.Member{one}, addr: "10.1.0.1"},
 		"address as a name":  {to: "10.9.9.9", members: []matrix.Member{one}},
+		"another subnet":     {to: "db", members: []matrix.Member{db("far", "192.0.2.1"), one}, addr: "10.1.0.1"},
+		"address taken over": {to: "db", members: []matrix.Member{off, {Host: "one", Addrs: off.Addrs}}},
 		"another network":    {to: "db"},
 	} {
 		src := Sources{
 			Engine:   &engine.Engine{},
+			Hosts:    []hoststatus.Host{host},
 			Overlays: []matrix.Network{{ID: "red", Members: []matrix.Member{two}}, {ID: "blue", Members: c.members}},
 		}
 		local := engine.Container{Name: "db"}
