@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
@@ -61,6 +63,8 @@ domain, list those that are sent.`,
 			if checked, err = checkLookups(c.Context(), h, domains, note == ""); err != nil {
 				return err
 			}
+			plugins, _ := p.installedPlugins(c.Context()) // A slow Docker has been reported above.
+			note = noDockerSocketNote(plugins, in.Name) + note
 		}
 		_, err = fmt.Fprintf(p.out, "this host sends names below %s to weft at %s, which answers for networks with dns=true\n%s%s",
 			strings.Join(domains, ", "), hostdns.Address(in), checked, note)
@@ -137,6 +141,20 @@ func (p program) noDNSServerNote(ctx context.Context, sockets []string, instance
 		}
 	}
 	return "lookups of these names time out until the plugin runs and has such a network; type: weft network update NETWORK -o dns=true\n"
+}
+
+// noDockerSocketNote returns a warning if the instance lacks Docker's socket, which supplies the names of networks.
+func noDockerSocketNote(plugins []install.Plugin, instance string) string {
+	for _, plugin := range plugins {
+		if plugin.Enabled && plugin.Instance() == instance && !plugin.HasDockerSocket() {
+			command := "weft install --docker-socket"
+			if !plugin.HasName("weft") {
+				command = steps.Line(command, "--plugin", plugin.ShortName())
+			}
+			return "lookups find no container until the plugin has Docker's socket, and with it control of the host; type: " + command + "\n"
+		}
+	}
+	return ""
 }
 
 // changeDomains adds the domains in words to a list, or removes them.

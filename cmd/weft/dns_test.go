@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"net"
 	"net/http"
@@ -8,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 )
 
 func TestChangeDomainsAddsRemovesAndValidates(t *testing.T) {
@@ -52,6 +55,24 @@ func TestDNSCommandWarnsWithoutDNSNetwork(t *testing.T) {
 	} {
 		if got := testProgram(t, nil).noDNSServerNote(t.Context(), []string{serveFixedResponse(t, answer)}, "local"); (got != "") != warns {
 			t.Errorf("%s: %q", answer, got)
+		}
+	}
+}
+
+func TestDNSCommandWarnsWithoutDockersSocket(t *testing.T) {
+	for _, c := range []struct{ plugin, source, instance, want string }{
+		{"weft:latest", "/dev/null", "local", "weft install --docker-socket\n"},
+		{"two:latest", "/dev/null", "local", "weft install --docker-socket --plugin two\n"},
+		{"weft:latest", "/run/docker.sock", "local", ""},
+		{"weft:latest", "/dev/null", "second", ""},
+	} {
+		var plugins []install.Plugin
+		listing := fmt.Appendf(nil, `[{"Name":%q,"Enabled":true,"Config":{"Mounts":[{"Name":"engine","Source":%q}]}}]`, c.plugin, c.source)
+		if err := json.Unmarshal(listing, &plugins); err != nil {
+			t.Fatal(err)
+		}
+		if _, got, _ := strings.Cut(noDockerSocketNote(plugins, c.instance), "type: "); got != c.want {
+			t.Errorf("%+v: %q", c, got)
 		}
 	}
 }

@@ -3,6 +3,7 @@ package install
 import (
 	"cmp"
 	"context"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -19,6 +20,7 @@ type Plugin struct {
 	Config   struct {
 		Description string
 		Interface   struct{ Socket string }
+		Mounts      []struct{ Name, Source string }
 	}
 }
 
@@ -54,6 +56,16 @@ func (p Plugin) Instance() string {
 
 // ForSwarm reports whether the plugin has SCOPE=global.
 func (p Plugin) ForSwarm() bool { return strings.EqualFold(p.setting("SCOPE"), "global") }
+
+// HasDockerSocket reports whether the plugin has been given Docker's socket.
+func (p Plugin) HasDockerSocket() bool {
+	for _, mount := range p.Config.Mounts {
+		if mount.Name == "engine" {
+			return mount.Source != "" && mount.Source != os.DevNull
+		}
+	}
+	return false
+}
 
 func (p Plugin) setting(key string) string {
 	for _, setting := range p.Settings.Env {
