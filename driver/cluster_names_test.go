@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -57,4 +58,30 @@ func TestRenamedContainerLosesNameToItsSuccessor(t *testing.T) {
 	if warning := r.d.statusFromMemory().Networks[0].Warning; !strings.Contains(warning, ep1[:12]) {
 		t.Errorf("the warning %q lacks the renamed container", warning)
 	}
+}
+
+// After a rename, two containers can have one name in their records.
+func TestContainersNetworksFollowItsSandboxNotItsName(t *testing.T) {
+	r := newNamingRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", namedOverlayOptions))
+	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", strings.Replace(namedOverlayOptions, "4242", "4243", 1)))
+	connect := func(network, endpoint, addr, sandbox string) {
+		r.must("CreateEndpoint", createEndpoint(network, endpoint, addr, ""))
+		r.must("Join", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"SandboxKey":%q}`, network, endpoint, sandbox))
+	}
+	check := func(when string, want bool) {
+		t.Helper()
+		if got := r.d.Attached(net1, netip.MustParseAddr("10.1.0.2"), net2); got != want {
+			t.Errorf("%s: attached is %t", when, got)
+		}
+	}
+	connect(net1, ep1, "10.1.0.2/24", "/run/docker/netns/one")
+	connect(net2, ep2, "10.2.0.2/24", "/run/docker/netns/two")
+	check("with a namesake", false)
+	connect(net2, ep3, "10.2.0.3/24", "/run/docker/netns/one")
+	check("connected", true)
+	r.restart()
+	check("after a restart", true)
+	r.must("Leave", ids(net2, ep3))
+	check("disconnected", false)
 }

@@ -84,6 +84,16 @@ func (d *Driver) ContainerAt(n record.Network, a netip.Addr) (id string, ok bool
 	return "", false
 }
 
+// Attached reports whether the container with address a on one network is also on another. Both are IDs.
+func (d *Driver) Attached(network string, a netip.Addr, other string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	e := d.endpointAtLocked(network, a)
+	return e != nil && slices.ContainsFunc(d.siblings[e.sandbox], func(o *endpoint) bool {
+		return o.rec.Network == other && o.holdsLocked()
+	})
+}
+
 // NetworkName implements names.Directory.
 func (d *Driver) NetworkName(n record.Network, container string) (name string, attached bool) {
 	for e := range d.eachContainer(n.ID) {

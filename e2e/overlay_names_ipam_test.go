@@ -62,9 +62,18 @@ func TestCommandsFollowNamesOfOtherHosts(t *testing.T) {
 	all[1].Must(t, "restart", "old")
 	client.Finds(t, "app", "old")
 
-	all[0].Must(t, "rm", "-f", "db")
+	for _, e := range []*harness.Engine{all[0], client} {
+		says(e, "network create red --overlay -o dns=true", "--dns ")
+	}
+	all[0].Run(t, "cache", "--network", "red")
+	client.Must(t, "network", "connect", "red", "app")
+	client.Finds(t, "app", "cache")
+
+	all[0].Must(t, "rm", "-f", "db", "cache")
+	all[0].Must(t, "network", "rm", "red")
 	all[1].Must(t, "rm", "-f", "db", "old")
 	client.Must(t, "rm", "-f", "app")
+	client.Must(t, "network", "rm", "red")
 	for _, e := range all {
 		e.Must(t, "network", "rm", "blue")
 		e.CheckClean(t)

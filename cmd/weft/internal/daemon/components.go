@@ -347,10 +347,12 @@ func newNameServer(p *components, instance string, log logrus.FieldLogger) (*dns
 	if err != nil {
 		return nil, err
 	}
-	return dns.New(dns.Config{Host: hostdns.Address(in), Log: log, Directory: func(n record.Network) dns.Directory {
+	directory := func(n record.Network) dns.Directory {
 		if n.Mode == record.ModeOverlay {
 			return p.cluster
 		}
 		return p.driver
-	}}), nil
+	}
+	attached := func(network string, a netip.Addr, other string) bool { return p.driver.Attached(network, a, other) }
+	return dns.New(dns.Config{Host: hostdns.Address(in), Log: log, Directory: directory, Attached: attached}), nil
 }

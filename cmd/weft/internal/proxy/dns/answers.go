@@ -95,14 +95,18 @@ func reverse(zones []zone, a netip.Addr) (name string, ok bool) {
 // Docker's own DNS, a container resolves the names on all its networks.
 func (s *Server) zonesOf(first zone, a netip.Addr) []zone {
 	list := []zone{first}
-	if id, _ := first.ContainerAt(first.rec, a); id != "" {
-		for _, z := range s.all() {
-			if z.rec.ID == first.rec.ID {
-				continue
-			}
-			if _, attached := z.NetworkName(z.rec, id); attached {
-				list = append(list, z)
-			}
+	id, _ := first.ContainerAt(first.rec, a)
+	for _, z := range s.all() {
+		var attached bool
+		switch {
+		case z.rec.ID == first.rec.ID:
+		case id == "": // Only the engine's socket supplies the ID.
+			attached = s.c.Attached(first.rec.ID, a, z.rec.ID)
+		default:
+			_, attached = z.NetworkName(z.rec, id)
+		}
+		if attached {
+			list = append(list, z)
 		}
 	}
 	return list

@@ -52,7 +52,13 @@ func open(t *testing.T, s *Server, id, gateway, names string, egress record.Egre
 
 func newServer() *Server {
 	all := containers{"front": {"web": "10.1.0.2", "guest": "10.1.0.3"}, "back": {"web": "10.2.0.2", "db": "10.2.0.3"}}
-	return New(Config{Host: netip.MustParseAddrPort("127.1.1.1:153"), Directory: func(record.Network) Directory { return all }})
+	return New(Config{
+		Host:      netip.MustParseAddrPort("127.1.1.1:153"),
+		Directory: func(record.Network) Directory { return all },
+		Attached: func(network string, a netip.Addr, other string) bool {
+			return all[other][all.NameOf(record.Network{ID: network}, a)] != ""
+		},
+	})
 }
 
 func TestClientsResolveOnlyNamesOfTheirNetworks(t *testing.T) {
@@ -115,6 +121,23 @@ func TestRecreatedNetworkGetsNewResolver(t *testing.T) {
 		s.Close(id)
 		if len(s.listeners()) > 0 {
 			t.Error("a listener stays without a network")
+		}
+	}
+}
+
+// withoutIDs is a Directory of a plugin that lacks the engine's socket.
+type withoutIDs struct{ Directory }
+
+func (withoutIDs) ContainerAt(record.Network, netip.Addr) (string, bool) { return "", true }
+
+func TestNamesOfSecondNetworkNeedNoContainerID(t *testing.T) {
+	s := newServer()
+	front := open(t, s, "front", "10.1.0.1/24", "a.test=web", record.EgressDriver)
+	front.Directory = withoutIDs{front.Directory}
+	open(t, s, "back", "10.2.0.1/24", "b.test=db", record.EgressNone)
+	for client, want := range map[string]bool{"10.1.0.2": true, "10.1.0.3": false} {
+		if _, found := s.forContainers(front).Find("db", netip.MustParseAddr(client)); found != want {
+			t.Errorf("%s finds db: %t, want %t", client, found, want)
 		}
 	}
 }

@@ -25,7 +25,9 @@ type Config struct {
 	Host netip.AddrPort
 	// Directory returns the directory of a network.
 	Directory func(record.Network) Directory
-	Log       logrus.FieldLogger
+	// Attached reports whether the container with address a on one network is also on another. Both are IDs.
+	Attached func(network string, a netip.Addr, other string) bool
+	Log      logrus.FieldLogger
 }
 
 // Server runs the resolvers of all networks, and the resolver for the host while at least one network exists.
