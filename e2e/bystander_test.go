@@ -142,14 +142,13 @@ func (s *bystanderSite) install(bundle string) {
 func (s *bystanderSite) startExamples() {
 	t := s.t
 	t.Helper()
-	s.host.Must(t, harness.CodeBlock(t, "../README.md", "--lan"))
+	readme := func(with string) string { return harness.CodeBlock(t, "../README.md", with) }
+	s.host.Must(t, readme("--lan"))
 	s.observer.Label("container", s.endpoint("web", "MacAddress"), s.endpoint("web", "IPAddress"))
 	s.observer.Label("host sub-interface", s.host.Eventually(t, `ip -oneline address | grep -oP 'wfs\w+ +inet \K169[0-9.]+(?=/32)'`))
 
-	manual := func(with string) string { return harness.CodeBlock(t, "../docs/clusters.md", with) }
-	token, _, _ := strings.Cut(s.host.Must(t, manual("weft cluster token")), "\n")
-	s.peer.Must(t, strings.Replace(manual("weft cluster join"), "TOKEN", token, 1))
-	s.host.Must(t, "docker run -d --name app --network blue nginx")
+	token, _, _ := strings.Cut(s.host.Must(t, readme("weft cluster token")), "\n")
+	s.peer.Must(t, strings.Replace(readme("weft cluster join"), "TOKEN", token, 1))
 	s.peer.Must(t, "docker run -d --name client --network blue nginx")
 
 	project, err := os.ReadFile("../examples/compose.yaml")
@@ -169,17 +168,17 @@ func (s *bystanderSite) endpoint(container, field string) string {
 func (s *bystanderSite) wantExamplesToWork() {
 	s.t.Helper()
 	const get = "busybox timeout 5 busybox wget -qO- http://"
-	web, app := s.endpoint("web", "IPAddress"), s.endpoint("app", "IPAddress")
+	web, db := s.endpoint("web", "IPAddress"), s.endpoint("db", "IPAddress")
 	s.eventually("the LAN reaches the LAN container", onManagedHost(s.peer, get+web))
 	s.eventually("the host reaches the LAN container", onManagedHost(s.host, get+web))
 	s.eventually("the LAN reaches the published port", onManagedHost(s.peer, get+s.host.Address(s.t)+":8090"))
-	s.eventually("the overlay connects the hosts", onManagedHost(s.peer, "docker exec client "+get+app))
+	s.eventually("the overlay connects the hosts", onManagedHost(s.peer, "docker exec client "+get+db))
 }
 
 func (s *bystanderSite) uninstall() {
 	s.t.Helper()
 	s.peer.Must(s.t, "docker rm -f client; docker network rm blue; weft uninstall --all")
-	s.host.Must(s.t, "docker compose down; docker rm -f web app; docker network rm lan blue; weft uninstall --all")
+	s.host.Must(s.t, "docker compose down; docker rm -f web db; docker network rm lan blue; weft uninstall --all")
 }
 
 // compare reports the differences from the baseline. The host may take any time to fall idle and to reach its state,
