@@ -202,6 +202,7 @@ func (b hostBackup) checkReturned(t *testing.T, e *harness.Engine) {
 	if status := runScript(t, e, "weft status --json"); strings.Contains(status, "formerDUIDs") {
 		t.Errorf("the warning stays: %s", status)
 	}
+	e.CheckAddresses(t)
 	// Docker refuses this if a network has an endpoint of the old host.
 	runScript(t, e, "docker rm -f $(docker ps -aq); docker network rm lan apps")
 }

@@ -132,7 +132,7 @@ func (e *Engine) leaks(tb testing.TB) (n int, err error) {
 				addrs = slices.DeleteFunc(addrs, func(a string) bool { return strings.HasPrefix(x.Pool, a+"/") || strings.HasPrefix(a, "fe80:") })
 			}
 			// With DHCP, the gateway is the router's address, which is not leased and not counted as used.
-			if x.DHCP != nil && x.Used == len(addrs)-1 && len(x.DHCP.Leases) == x.Used {
+			if x.DHCP != nil && x.Used == len(addrs)-1 && len(x.DHCP.Leases)+s.countStatic(x, addrs, routers) == x.Used {
 				continue
 			}
 			if x.Used != len(addrs) {
@@ -142,6 +142,28 @@ func (e *Engine) leaks(tb testing.TB) (n int, err error) {
 		}
 	}
 	return n, err
+}
+
+// countStatic returns how many addresses of a DHCP pool have no lease because they are in a static range.
+func (s Status) countStatic(x pool, addrs, routers []string) (n int) {
+	for _, text := range addrs {
+		isLeased := slices.ContainsFunc(x.DHCP.Leases, func(l struct{ Address string }) bool { return l.Address == text })
+		if !isLeased && !slices.Contains(routers, text) && s.isStatic(netip.MustParseAddr(text)) {
+			n++
+		}
+	}
+	return n
+}
+
+func (s Status) isStatic(a netip.Addr) bool {
+	for _, r := range s.StaticRanges {
+		ends := strings.Split(r.Range, "-")
+		first, last := netip.MustParseAddr(ends[0]), netip.MustParseAddr(ends[len(ends)-1])
+		if !a.Less(first) && !last.Less(a) {
+			return true
+		}
+	}
+	return false
 }
 
 // CheckAddresses waits until each used address has an owner. This takes seconds or, after the

@@ -31,9 +31,10 @@ type Status struct {
 		Addresses                []string
 		Ports                    []Published
 	}
-	Pools     []pool
-	Unclaimed []string
-	Drift     struct {
+	Pools        []pool
+	StaticRanges []struct{ Range string }
+	Unclaimed    []string
+	Drift        struct {
 		Checked    time.Time
 		Error      string
 		Repaired   []string
