@@ -49,6 +49,8 @@ type Network struct {
 		ComposeVersion string `json:"com.docker.compose.version,omitempty"`
 		ComposeProject string `json:"com.docker.compose.project,omitempty"`
 		ComposeNetwork string `json:"com.docker.compose.network,omitempty"` // ComposeNetwork is the key in the project's files.
+		// MovedAddresses has the dynamic addresses that weft has fixed when it replaced the network, as SHORT-CONTAINER-ID=ADDRESS.
+		MovedAddresses string `json:"weft.migrate.addresses,omitempty"`
 	}
 	Settings
 }

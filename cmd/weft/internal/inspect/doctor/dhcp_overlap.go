@@ -2,11 +2,15 @@ package doctor
 
 import (
 	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/ipam/report"
 )
 
 // overlappingLease returns an address that a DHCP server has assigned in a subnet from all of which weft chooses a
@@ -40,4 +44,26 @@ func (f Facts) assignedByDHCP(p Plugin, name string) (list []netip.Addr) {
 		list = append(list, s.Offered.Addr())
 	}
 	return list
+}
+
+// overlapFinding is a warning if weft has chosen the address of one of the network's containers, and otherwise a note.
+func (f Facts) overlapFinding(p Plugin, n engine.Network, lease netip.Addr) health.Finding {
+	x := health.DHCPOverlap.Of("network "+n.Name, "the server has assigned %s", lease)
+	for _, c := range f.Engine.Containers {
+		for _, e := range c.Endpoints {
+			attached := e.Network == n.ID || e.NetworkName == n.Name
+			moved := slices.Contains(strings.Fields(n.Labels.MovedAddresses), fmt.Sprintf("%.12s=%s", c.ID, e.IPAMConfig.IPv4Address))
+			if attached && (moved || !hasOwnAddress(p, e)) {
+				return x
+			}
+		}
+	}
+	x.Severity = health.Note
+	return x.Doing("give each container a fixed address that the server does not assign, or else %s", x.Do)
+}
+
+// hasOwnAddress reports whether an endpoint has an --ip that weft address pin has not set.
+func hasOwnAddress(p Plugin, e engine.Endpoint) bool {
+	pinned := func(pin report.Pin) bool { return !pin.Manual && e.IPAMConfig.Has(pin.Address) }
+	return e.IPAMConfig.IPv4Address != "" && !slices.ContainsFunc(p.Pins, pinned)
 }

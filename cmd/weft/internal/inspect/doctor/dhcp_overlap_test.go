@@ -8,6 +8,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/ipam/report"
 )
 
 func TestWholeLANWithDHCPServerIsReported(t *testing.T) {
@@ -45,6 +46,34 @@ func TestWholeLANWithDHCPServerIsReported(t *testing.T) {
 		got := checkLostIPAMOptions(f)
 		if warns := len(got) == 1 && got[0].Code == health.DHCPOverlap; warns != c.warns {
 			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+func TestOverlapWarnsOnlyOfAddressesThatWeftChose(t *testing.T) {
+	a := netip.MustParseAddr("192.168.1.53")
+	for name, c := range map[string]struct {
+		network, fixed string
+		pin            report.Pin
+		want           health.Severity
+	}{
+		"no container": {"other", "", report.Pin{}, health.Note},
+		"--ip":         {"n", a.String(), report.Pin{}, health.Note},
+		"pinned --ip":  {"n", a.String(), report.Pin{Address: a, Manual: true}, health.Note},
+		"moved":        {"n", "192.168.1.2", report.Pin{}, health.Warning},
+		"chosen":       {"n", "", report.Pin{}, health.Warning},
+		"pinned":       {"n", a.String(), report.Pin{Address: a}, health.Warning},
+	} {
+		var p Plugin
+		if c.pin.Address.IsValid() {
+			p.Pins = []report.Pin{c.pin}
+		}
+		e := engine.Endpoint{Network: c.network, IPAMConfig: engine.FixedAddresses{IPv4Address: c.fixed}}
+		f := Facts{Engine: &engine.Engine{Containers: []engine.Container{{ID: "0123456789abcdef", Endpoints: []engine.Endpoint{e}}}}}
+		n := engine.Network{ID: "n", Name: "lan"}
+		n.Labels.MovedAddresses = "0123456789ab=192.168.1.2"
+		if got := f.overlapFinding(p, n, a.Next()); got.Severity != c.want {
+			t.Errorf("%s: got %+v, want a %s", name, got, c.want)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func checkLostIPAMOptions(f Facts) (list []health.Finding) {
 			}
 			version := n.Labels.ComposeVersion
 			if a := f.overlappingLease(p, n); a.IsValid() {
-				list = append(list, health.DHCPOverlap.Of("network "+n.Name, "the server has assigned %s", a))
+				list = append(list, f.overlapFinding(p, n, a))
 			} else if compose.DropsIPAMOptions(version) && assignsWholeLAN(p, n) {
 				list = append(list, health.IPAMOptionsDropped.Of("network "+n.Name, "Compose %s", version))
 			}
