@@ -14,8 +14,8 @@ import (
 	"github.com/weftnet/weft/internal/listing"
 )
 
-// completionTimeout limits how long the Tab key waits for Docker.
-const completionTimeout = 2 * time.Second
+// quickTimeout limits how long quickInventory waits for Docker.
+const quickTimeout = 2 * time.Second
 
 // settingKeys are the settings in plugin.json. The shell completes `sudo weft set` as a user who may not query Docker.
 var settingKeys = []string{
@@ -37,11 +37,14 @@ func (p program) addCompletion(c *cobra.Command) {
 			return p.complete(c.Context(), usageArgument(c, len(args)), typed)
 		}
 	}
-	networks := func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
-		return p.complete(c.Context(), "NETWORK", typed)
-	}
-	if c.Flags().Lookup("network") != nil {
-		_ = c.RegisterFlagCompletionFunc("network", networks) // It fails only for a missing or registered flag.
+	formats := map[string]string{"ps": "wide|json", "status": "wide|json|yaml"}
+	for flag, argument := range map[string]string{"network": "NETWORK", "output": formats[c.Name()], "opt": "", "ipam-opt": ""} {
+		values := func(c *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+			return p.complete(c.Context(), argument, typed)
+		}
+		if c.Flags().Lookup(flag) != nil {
+			_ = c.RegisterFlagCompletionFunc(flag, values) // It fails only for a missing or registered flag.
+		}
 	}
 }
 
@@ -50,6 +53,9 @@ func usageArgument(c *cobra.Command, position int) string {
 	usage := c.Use
 	if c.Parent().Name() == "address" {
 		usage = strings.ReplaceAll(usage, "NAME", "CONTAINER")
+	}
+	if c.Name() == "explain" {
+		usage = "explain FROM|host TO|host"
 	}
 	for i, argument := range strings.Fields(usage)[1:] {
 		if strings.HasPrefix(strings.TrimPrefix(argument, "["), "-") { // Only flags follow.
@@ -73,11 +79,11 @@ func (p program) complete(ctx context.Context, argument, typed string) (values [
 		case "DIRECTORY":
 			return nil, cobra.ShellCompDirectiveFilterDirs
 		case "CONTAINER", "FROM", "TO", "OLD", "NEW":
-			for _, container := range p.completionInventory(ctx).Containers {
+			for _, container := range p.quickInventory(ctx).Containers {
 				values = append(values, container.Name)
 			}
 		case "NETWORK":
-			for _, name := range p.completionInventory(ctx).Networks {
+			for _, name := range p.quickInventory(ctx).Networks {
 				if name != "bridge" && name != "host" && name != "none" { // These always stay Docker's.
 					values = append(values, name)
 				}
@@ -98,9 +104,9 @@ func (p program) complete(ctx context.Context, argument, typed string) (values [
 	return slices.DeleteFunc(values, func(value string) bool { return !strings.HasPrefix(value, typed) }), directive
 }
 
-// completionInventory returns Docker's networks and containers, or none if Docker is absent, forbidden or slow.
-func (p program) completionInventory(ctx context.Context) listing.Inventory {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, completionTimeout))
+// quickInventory returns Docker's networks and containers, or none if Docker is absent, forbidden or slow.
+func (p program) quickInventory(ctx context.Context) listing.Inventory {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, quickTimeout))
 	defer cancel()
 	client, _ := p.dockerClient()               // After an error, the client has no socket, and the query fails.
 	inventory, _ := client.Inventory(ctx, true) // A message would garble the line that is being typed.

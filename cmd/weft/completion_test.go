@@ -34,7 +34,11 @@ func TestCompletionKnowsContainersNetworksAndSettings(t *testing.T) {
 	})
 	p := programWithEngine(t, mux)
 	for line, want := range map[string]string{
-		"explain ":                "db web :4",
+		"explain ":                "db host web :4",
+		"explain web h":           "host :4",
+		"ps -o ":                  "json wide :4",
+		"status -o y":             "yaml :4",
+		"network update lan -o ":  ":4",
 		"explain web d":           "db :4",
 		"explain web db ":         ":4",
 		"publish web ":            ":4",

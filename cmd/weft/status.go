@@ -97,6 +97,9 @@ func (p program) showStatus(ctx context.Context, sockets []string, v statusView)
 	if err != nil {
 		return err
 	}
+	if overview && len(containers) > 0 {
+		v.Containers = p.quickInventory(ctx).Containers
+	}
 	for i, s := range sockets {
 		h, err := p.fetchStatus(ctx, s)
 		if len(sockets) > 1 && text {

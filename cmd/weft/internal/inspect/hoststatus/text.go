@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 	"github.com/weftnet/weft/internal/displayname"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -34,6 +35,8 @@ type Form struct {
 	Sections []string // the sections to show; empty means all
 	Wide     bool     // whether to show all columns, with each row on one line
 	Width    int      // the width of the terminal, or 0 for a pipe; a terminal without Sections gets the overview
+	// Containers is Docker's list, from which the overview takes the ports that Docker publishes.
+	Containers []listing.Summary
 }
 
 // Print writes the host as text. Tables fit form.Width; wrapping the other lines is left to the caller.
@@ -61,7 +64,7 @@ func (d Host) text(form Form) string {
 	}
 	all := len(form.Sections) == 0
 	if all && form.Width > 0 && d.Phase == Serving {
-		return d.overview(form.Width)
+		return d.overview(form)
 	}
 	if all || d.Phase != Serving {
 		b.WriteString(d.headline())
@@ -79,7 +82,7 @@ func (d Host) text(form Form) string {
 	}{
 		{"networks", d.networks(form.Wide)}, {"endpoints", d.endpoints(form.Wide)},
 		{"pools", d.pools()}, {"names", d.names(all)}, {"leases", d.leases()},
-		{"peers", d.peers()}, {"refused", d.refused()},
+		{"peers", d.peers(false)}, {"refused", d.refused()},
 	} {
 		requested := slices.Contains(form.Sections, section.name) || slices.Contains(poolSections, section.name) && slices.Contains(form.Sections, "pools")
 		empty := slices.Contains([]string{"peers", "refused"}, section.name) && all && len(section.rows) == 1 || len(section.rows) == 0

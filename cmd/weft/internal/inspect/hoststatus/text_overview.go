@@ -11,22 +11,23 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/ps"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/slaac"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
 // overview is the status for a terminal: what is wrong, then a row for each network, container and peer.
-func (d Host) overview(width int) string {
+func (d Host) overview(form Form) string {
 	var b strings.Builder
 	if problems := d.problems(); problems != "" {
 		b.WriteString(problems + "\n")
 	}
 	b.WriteString(d.headline() + d.keyPending())
-	peers := slices.DeleteFunc(d.peers(), func(row []string) bool { return len(row) == 1 }) // The notes are among the problems.
-	for _, table := range [][][]string{d.networkSummary(), d.containerSummary(), peers} {
+	peers := slices.DeleteFunc(d.peers(true), func(row []string) bool { return len(row) == 1 }) // The notes are among the problems.
+	for _, table := range [][][]string{d.networkSummary(), d.containerSummary(form.Containers), peers} {
 		if len(table) > 1 {
 			slices.SortFunc(table[1:], slices.Compare)
-			b.WriteString("\n" + layout.Table(table, width, "NETWORKS", "TUNNEL", "ENCRYPTED"))
+			b.WriteString("\n" + layout.Table(table, form.Width, "NETWORKS", "TUNNEL", "ENCRYPTED"))
 		}
 	}
 	b.WriteString("\n" + d.forwardGuard())
@@ -92,7 +93,7 @@ func (d Host) networkSummary() [][]string {
 }
 
 // containerSummary merges the endpoints of each container into one row. An endpoint's ID stands for an unknown name.
-func (d Host) containerSummary() [][]string {
+func (d Host) containerSummary(docker []listing.Summary) [][]string {
 	holders, titles, leaseEnds := d.Holders(), d.networkTitles(), d.leaseEnds()
 	containers := map[string][]status.Endpoint{}
 	for _, e := range d.Endpoints {
@@ -119,12 +120,23 @@ func (d Host) containerSummary() [][]string {
 				}
 			}
 		}
-		table = append(table, []string{name, layout.List(networks), layout.List(addrs), layout.List(leases), ps.CompactPorts(ps.Ports(ports, nil))})
+		published := ps.Ports(ports, dockerPorts(docker, endpoints[0].ID))
+		table = append(table, []string{name, layout.List(networks), layout.List(addrs), layout.List(leases), ps.CompactPorts(published)})
 	}
 	if len(leaseEnds) == 0 {
 		return layout.Without(table, "LEASE")
 	}
 	return table
+}
+
+// dockerPorts returns the ports that Docker publishes for the container of an endpoint.
+func dockerPorts(containers []listing.Summary, endpoint string) []listing.Port {
+	for _, c := range containers {
+		if slices.ContainsFunc(c.Networks, func(a listing.Attachment) bool { return a.Endpoint == endpoint }) {
+			return slices.DeleteFunc(slices.Clone(c.Ports), func(p listing.Port) bool { return p.PublicPort == 0 })
+		}
+	}
+	return nil
 }
 
 // leaseEnds says how long the lease of each address still lasts.

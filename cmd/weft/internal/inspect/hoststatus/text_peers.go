@@ -7,11 +7,13 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-func (d Host) peers() [][]string {
+// peers lists the other hosts. The overview has fewer counters, and the networks by name.
+func (d Host) peers(overview bool) [][]string {
 	rows := [][]string{{"PEER", "ADDRESS", "STATE", "TUNNEL", "NETWORKS"}}
 	encrypted := slices.ContainsFunc(d.Cluster.Peers, func(p cluster.Peer) bool { return p.Cipher != nil || p.IPsec != nil })
 	if encrypted {
@@ -34,15 +36,21 @@ func (d Host) peers() [][]string {
 		if p.VTEP.IsValid() {
 			address = p.VTEP.String()
 		}
-		vnis := each(p.Networks, func(v uint32) string { return fmt.Sprint(v) })
+		networks := list(each(p.Networks, func(v uint32) string { return fmt.Sprint(v) }))
+		if overview {
+			networks = layout.List(each(p.Networks, d.overlayName))
+		}
 		tunnel := "-"
 		if t := p.Tunnel; t != nil {
 			tunnel = fmt.Sprintf("sent %d, received %d, answered %d", t.Sent, t.Received, t.Answered)
+			if overview {
+				tunnel = fmt.Sprintf("%d/%d answered", t.Answered, t.Sent)
+			}
 			if t.MTU > 0 {
 				tunnel += fmt.Sprintf(", MTU %d", t.MTU)
 			}
 		}
-		row := []string{terminal.OrDash(p.Name), address, state, tunnel, list(vnis)}
+		row := []string{terminal.OrDash(p.Name), address, state, tunnel, networks}
 		if encrypted {
 			row = append(row, d.encryption(p))
 		}
@@ -69,6 +77,16 @@ func (d Host) peers() [][]string {
 		rows = append(rows, []string{"! " + line})
 	}
 	return rows
+}
+
+// overlayName returns the name of the network with a VNI, or the VNI if this host knows none.
+func (d Host) overlayName(vni uint32) string {
+	for _, n := range d.Networks {
+		if n.VNI == vni && n.Name != "" {
+			return Title(n)
+		}
+	}
+	return fmt.Sprint(vni)
 }
 
 // describeNAT says whether this host, the peer or both are behind NAT.

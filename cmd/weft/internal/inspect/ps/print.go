@@ -40,7 +40,11 @@ func Print(w io.Writer, list []Container, width int) error {
 		}
 		slices.SortFunc(rows[1:], slices.Compare)
 	}
-	text := layout.Table(append(rows, notes...), width, "IMAGE", "NETWORKS")
+	optional := []string{"IMAGE", "NETWORKS"}
+	if !slices.ContainsFunc(list, func(c Container) bool { return shortStatus(c) != "running" }) {
+		optional = append(optional, "STATUS")
+	}
+	text := layout.Table(append(rows, notes...), width, optional...)
 	_, err := io.WriteString(terminal.Writer{Writer: w}, layout.Wrap(text, width))
 	return err
 }
