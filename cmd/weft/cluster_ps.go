@@ -31,16 +31,17 @@ row for each address. Other hosts send names only on networks with dns=true.`,
 		if _, err := fmt.Fprint(p.out, layout.Table(rows, layout.Width(p.out))); err != nil {
 			return err
 		}
-		if unnamed {
-			_, _ = fmt.Fprintln(p.err, "note: other hosts send names only with -o dns=true; see docs/clusters.md")
+		for _, network := range unnamed {
+			_, _ = fmt.Fprintf(p.err, "note: other hosts send names only with dns=true; on each host: weft network update %s -o dns=true\n", network)
 		}
 		return nil
 	}
 	return c
 }
 
-// clusterRows returns the table of `weft cluster ps`. unnamed means that another host has sent no name for a container.
-func clusterRows(networks []matrix.Network) (rows [][]string, unnamed bool) {
+// clusterRows returns the table of `weft cluster ps`. unnamed has the networks on which another host has sent no name
+// for a container.
+func clusterRows(networks []matrix.Network) (rows [][]string, unnamed []string) {
 	rows = [][]string{{"NAME", "HOST", "NETWORK", "ADDRESS"}}
 	for _, n := range networks {
 		network := cmp.Or(terminal.Word(n.Name), terminal.Short(n.ID))
@@ -49,14 +50,16 @@ func clusterRows(networks []matrix.Network) (rows [][]string, unnamed bool) {
 				continue
 			}
 			name := terminal.Word(cmp.Or(m.Names...))
-			unnamed = unnamed || name == "" && m.Endpoint == ""
+			if name == "" && m.Endpoint == "" {
+				unnamed = append(unnamed, network)
+			}
 			for _, a := range m.Addrs {
 				rows = append(rows, []string{terminal.OrDash(name), hostLabel(m), network, a.WithZone("").String()})
 			}
 		}
 	}
 	slices.SortFunc(rows[1:], slices.Compare)
-	return rows, unnamed
+	return rows, slices.Compact(unnamed)
 }
 
 // hostLabel says where a container runs.

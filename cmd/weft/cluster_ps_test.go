@@ -25,7 +25,7 @@ func TestClusterPSListsContainersOfAllHostsByName(t *testing.T) {
 		{"db", "two??[2J", "blue", "fd00::3"},
 		{"web", "this host", "blue", "10.1.0.2"},
 	}
-	if !slices.EqualFunc(rows, want, slices.Equal) || !unnamed {
-		t.Errorf("rows %q, unnamed %t", rows, unnamed)
+	if !slices.EqualFunc(rows, want, slices.Equal) || !slices.Equal(unnamed, []string{"blue"}) {
+		t.Errorf("rows %q, unnamed %q", rows, unnamed)
 	}
 }

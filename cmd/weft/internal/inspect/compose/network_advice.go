@@ -42,7 +42,7 @@ func NetworkAdvice(advice, version string) string {
 	clauses := strings.Split(advice, "; ")
 	for i, clause := range clauses {
 		if changesNetwork.MatchString(clause) {
-			clauses[i] = replaceFlags(clause)
+			clauses[i] = FlagsAsYAML(clause)
 		}
 	}
 	text := strings.Join(clauses, "; ")
@@ -55,7 +55,8 @@ func NetworkAdvice(advice, version string) string {
 	return text + "; edit the network in its Compose file, " + recreateAdvice(version)
 }
 
-func replaceFlags(clause string) string {
+// FlagsAsYAML replaces the flags of docker network create in a clause.
+func FlagsAsYAML(clause string) string {
 	for _, f := range yamlOfFlags {
 		clause = f.flag.ReplaceAllString(clause, " `"+f.yaml+"`")
 	}

@@ -118,10 +118,10 @@ func (l *lookup) settingsCause() cause {
 }
 
 // withDNSHint adds to the error for an unknown name why weft's DNS may not have supplied it.
-func (l *lookup) withDNSHint(err error) error {
+func (l *lookup) withDNSHint(src Sources, err error) error {
 	servers := l.weftServers()
 	if len(servers) == 0 || l.queriesWeft() {
-		return fmt.Errorf("%w%s", err, l.aliasHint())
+		return fmt.Errorf("%w%s%s", err, l.aliasHint(), l.overlayHint(src))
 	}
 	return fmt.Errorf("%w; for the names that weft serves, run %s with --dns %s", err, l.sender.Name, servers[0])
 }

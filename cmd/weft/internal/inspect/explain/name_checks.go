@@ -60,7 +60,7 @@ func askName(ctx context.Context, src Sources, q Question) (Answer, error) {
 	if !serverFails && !l.advertised {
 		_, _, err := resolveReceiver(ctx, src.Engine, q, l.hasOption("egress"))
 		if err != nil {
-			return Answer{}, QuestionError{l.withDNSHint(err)}
+			return Answer{}, QuestionError{l.withDNSHint(src, err)}
 		}
 	}
 	return l.unprobed(q).stoppedBy(l.serverCause(ctx, src)), ctx.Err()

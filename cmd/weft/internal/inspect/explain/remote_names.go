@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
@@ -113,4 +114,14 @@ func (l *lookup) aliasHint() string {
 	}
 	return "; `weft cluster ps` lists the containers of other hosts; their aliases, Compose's service names and NAME.NETWORK " +
 		"need Docker's socket on each host: weft install --docker-socket"
+}
+
+// overlayHint returns a clause about the sender's first overlay network without weft's DNS, or "" if it has none.
+func (l *lookup) overlayHint(src Sources) string {
+	for _, n := range l.networks {
+		if n.Mode == record.ModeOverlay && n.Options["dns"] != "true" {
+			return "; for the names of other hosts' containers, on each host: " + netchange.AdviceFor(src.Engine, n, "-o dns=true")
+		}
+	}
+	return ""
 }

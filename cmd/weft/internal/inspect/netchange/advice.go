@@ -37,12 +37,13 @@ func quote(word string) string {
 //
 // n is from the engine's snapshot, whose names need no quotes. own is its status, or zero unless weft is its driver.
 func Advice(n engine.Network, own status.Network, flag string) string {
-	replaceable := n.Labels.ComposeProject == "" && n.Labels.ComposeVersion == "" && n.Scope != "swarm" && n.IPAM.Options["server"] == ""
 	switch {
-	case replaceable && canUpdate(own, flag):
+	case CanUpdate(n, own, flag):
 		return "weft network update " + n.Name + " " + flag + pluginFlag(n.Driver)
-	case replaceable && canMigrate(n, flag):
+	case replaceable(n) && canMigrate(n, flag):
 		return "weft migrate --network " + n.Name + " " + flag
+	case n.Labels.ComposeVersion != "" && needsWeft(n, flag):
+		return projectMoveAdvice(n, flag)
 	}
 	return compose.NetworkAdvice("create network "+n.Name+" again with "+flag, n.Labels.ComposeVersion)
 }
@@ -59,15 +60,35 @@ func AdviceFor(e *engine.Engine, own status.Network, flag string) string {
 	return Advice(engine.Network{Name: terminal.Short(own.ID)}, own, flag)
 }
 
-func canUpdate(n status.Network, flag string) bool {
-	if n.ID == "" || n.Warning != "" || len(n.Misreads) > 0 {
+// needsWeft reports whether a network has a driver of Docker's that would ignore a flag.
+func needsWeft(n engine.Network, flag string) bool {
+	known := n.Driver == record.ModeBridge && strings.HasPrefix(flag, "-o "+plugin.OptionPrefix)
+	return canMigrate(n, flag) && !known
+}
+
+// projectMoveAdvice says how a network of Compose gets weft's driver and a flag, with one recreation of its containers.
+func projectMoveAdvice(n engine.Network, flag string) string {
+	if n.Driver == record.ModeIPvlan { // weft migrate leaves a project's ipvlan networks alone.
+		return compose.NetworkAdvice("create network "+n.Name+" again with -d weft:latest, -o mode=ipvlan and "+flag, n.Labels.ComposeVersion)
+	}
+	return compose.FlagsAsYAML("add "+flag) + " to network " + n.Name + " in its Compose file; " +
+		"Docker's driver ignores that, so then type in the project's directory: weft migrate --in-place"
+}
+
+func replaceable(n engine.Network) bool {
+	return n.Labels.ComposeProject == "" && n.Labels.ComposeVersion == "" && n.Scope != "swarm" && n.IPAM.Options["server"] == ""
+}
+
+// CanUpdate reports whether [Advice] returns weft network update.
+func CanUpdate(n engine.Network, own status.Network, flag string) bool {
+	if !replaceable(n) || own.ID == "" || own.Warning != "" || len(own.Misreads) > 0 {
 		return false
 	}
 	key, _, _ := strings.Cut(strings.TrimPrefix(flag, "-o "), "=")
-	fixed := []string{"parent", plugin.OptionEnableIPv4}
-	switch n.Mode {
+	fixed := []string{"mode", "parent", "bridge", "policy", "allow", "deny", "egress_policy", plugin.OptionInternal, plugin.OptionEnableIPv4, plugin.OptionEnableIPv6}
+	switch own.Mode {
 	case record.ModeOverlay:
-		fixed = append(fixed, IPv6, "mtu", plugin.OptionMTU, record.OptionEncrypted)
+		fixed = append(fixed, IPv6, record.OptionVNI, record.OptionJoin, "port", "mtu", plugin.OptionMTU, record.OptionEncrypted)
 	case record.ModeRouted:
 		fixed = append(fixed, IPv6)
 	}

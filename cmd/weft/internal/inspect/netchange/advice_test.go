@@ -62,3 +62,20 @@ func TestAdviceNamesTheNetworkIfDockerResponds(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceMovesProjectIfDockerWouldIgnoreTheOption(t *testing.T) {
+	for _, c := range []struct{ driver, flag, want string }{
+		{"macvlan", "-o host_access=true", "add `driver_opts: {host_access: \"true\"}` to network own_lan"},
+		{"macvlan", "-o host_access=true", ": weft migrate --in-place"},
+		{"ipvlan", "-o host_access=true", "`driver: weft:latest`, `driver_opts: {mode: \"ipvlan\"}` and"},
+		{"weft:latest", "-o host_access=true", "up -d --force-recreate"},
+		{"bridge", "-o com.docker.network.bridge.enable_icc=true", "up -d --force-recreate"},
+		{"bridge", IPv6, "up -d --force-recreate"},
+	} {
+		n := engine.Network{Name: "own_lan", Driver: c.driver}
+		n.Labels.ComposeVersion = "2.40.3"
+		if got := Advice(n, status.Network{}, c.flag); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q in it", c.driver, got, c.want)
+		}
+	}
+}

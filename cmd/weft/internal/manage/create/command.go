@@ -4,16 +4,20 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"strings"
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -232,6 +236,9 @@ func (c Command) confirm(ctx context.Context, r Request, existing engine.Network
 		return existsError(n, "with the driver "+existing.Driver)
 	}
 	if difference := r.difference(n); difference != "" {
+		if command := r.updateCommand(existing); command != "" {
+			return fmt.Errorf("network %s: exists already, %s; to change it: %s%s", n.name, difference, c.Sudo, command)
+		}
 		return existsError(n, difference)
 	}
 	lines := []string{fmt.Sprintf("Network %s exists already; nothing was changed.", n.name)}
@@ -243,6 +250,31 @@ func (c Command) confirm(ctx context.Context, r Request, existing engine.Network
 		lines = append(lines, c.overlaySummary(r, n, s)...)
 	}
 	return c.report(n, lines...)
+}
+
+// updateCommand returns the weft network update that turns an existing network into the requested one, or "".
+func (r Request) updateCommand(existing engine.Network) string {
+	updated := networkOf(existing)
+	updated.options = map[string]string{}
+	maps.Copy(updated.options, existing.Options)
+	own := status.Network{ID: existing.ID, Mode: input.Keyword(existing.Options["mode"])}
+	var flags []string
+	for _, key := range sortedKeys(r.given.options) {
+		value := r.given.options[key]
+		if sameValue(value, existing.Options[key]) {
+			continue
+		}
+		flag := netchange.Option(key, value)
+		if !netchange.CanUpdate(existing, own, flag) {
+			return ""
+		}
+		flags = append(flags, flag)
+		updated.options[key] = value
+	}
+	if len(flags) == 0 || r.difference(updated) != "" {
+		return ""
+	}
+	return netchange.Advice(existing, own, strings.Join(flags, " "))
 }
 
 func (c Command) confirmOverlay(ctx context.Context, r Request, n network) (s cluster.Survey, err error) {

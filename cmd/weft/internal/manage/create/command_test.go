@@ -380,3 +380,13 @@ func TestIPv6AddsSubnetOfPlaceholders(t *testing.T) {
 	c.Networks[0].Options = map[string]string{"mode": "macvlan"}
 	expect(t, c, flags, "exists already, without IPv6")
 }
+
+func TestExistingNetworkIsUpdatedWherePossible(t *testing.T) {
+	c := testCommand()
+	c.Networks = []engine.Network{{ID: "n1", Name: "blue", Driver: c.Driver}}
+	c.Networks[0].Options = map[string]string{"mode": "overlay"}
+	expect(t, c, Flags{Overlay: true, Options: []string{"dns=true", "antispoof=false"}}, "weft network update blue -o antispoof=false -o dns=true")
+	expect(t, c, Flags{Overlay: true, Options: []string{"policy=closed"}}, "docker network rm blue")
+	expect(t, c, Flags{Overlay: true, Options: []string{"dns=true", "mtu=1300"}}, "docker network rm blue")
+	expect(t, c, Flags{Options: []string{"dns=true"}}, "docker network rm blue")
+}

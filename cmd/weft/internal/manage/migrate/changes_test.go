@@ -178,3 +178,15 @@ func TestJournalWithoutBaselineIsFinishedWithoutComparison(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestMacvlanGetsHostAccessFromTheFileOrAHint(t *testing.T) {
+	for option, want := range map[string][]string{
+		"":                       {"shop_lan does not let this host", "!Opens"},
+		", host_access: 'false'": {"!does not let this host", "!Opens"},
+		", host_access: 'true'":  {"!does not let this host", "Opens: shop_lan has host_access=true", "<nil>"},
+	} {
+		p := livePlan(t, "services: {web: {networks: {lan: null}}}\nnetworks: {lan: {driver: macvlan, driver_opts: {parent: eth0"+option+"}}}", nil)
+		p.networks["shop_lan"] = compare.Network{ID: "1", Driver: "macvlan", Options: texts{"parent": "eth0"}, Labels: texts{labelPrefix + "project": "shop"}}
+		wantPlanned(t, p, want...)
+	}
+}

@@ -24,6 +24,13 @@ func (p *Plan) noteDifferences(override map[string]network) {
 		}
 	}
 	after := p.networksAfter(override)
+	for _, key := range sortedKeys(override) {
+		n := p.predictNetwork(key, override[key])
+		onLAN := n.Options["mode"] == "macvlan" && n.Options["parent"] != "" && !n.Internal
+		if onLAN && n.Options["host_access"] == "" {
+			p.notef(`As before, %s does not let this host reach its containers. To change that, first add host_access: "true" to its driver_opts.`, n.Name)
+		}
+	}
 	hasPorts := func(name string) bool {
 		s := p.config.Services[name]
 		return len(s.Ports) > 0 && after[p.config.comparedService(name).GatewayNetwork(after)].Driver == p.options.Driver
