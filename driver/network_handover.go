@@ -7,12 +7,14 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/weftnet/weft/driver/internal/savedports"
 	"github.com/weftnet/weft/driver/parent"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/handover"
+	"github.com/weftnet/weft/internal/servicetypes"
 )
 
 // ExportNetwork returns what a network's successor needs from the driver, or nil if there is no such network.
@@ -22,12 +24,16 @@ func (d *Driver) ExportNetwork(ctx context.Context, req handover.ExportRequest) 
 	if n == nil || !exists {
 		return nil, nil
 	}
+	successor := rec
 	if !req.Removing {
-		if err := d.checkCreatable(ctx, rec); err != nil {
+		if err := d.checkCreatable(ctx, &successor, req.Changed); err != nil {
 			return nil, fmt.Errorf("it could not be created again: %w", err)
 		}
 	}
 	x := &handover.Export{Defaults: d.chosenOptions(rec, d.routerRecord(n).Follow), Overrides: map[string]string{}}
+	if successor.MTU > rec.MTU { // The overlay has its MTU from a host that is unreachable now.
+		x.Defaults["mtu"] = strconv.Itoa(rec.MTU)
+	}
 	x.State = handover.State{Predecessors: []string{rec.ID}, PolicySet: rec.PolicySet, HostAddrs: rec.Host.Addrs}
 	if rec.PolicySet != 0 {
 		x.State.Policy = rec.Options.Policy.String()
@@ -46,9 +52,17 @@ func (d *Driver) ExportNetwork(ctx context.Context, req handover.ExportRequest) 
 	return x, nil
 }
 
-// checkCreatable repeats the checks of a new network that an existing one may no longer pass.
-func (d *Driver) checkCreatable(ctx context.Context, rec record.Network) error {
-	t := d.traits(rec)
+// checkCreatable repeats the checks of a new network that an existing one may no longer pass, except those of the
+// changed options. It completes rec as for a new network.
+func (d *Driver) checkCreatable(ctx context.Context, rec *record.Network, changed []string) error {
+	if err := d.checkHostSubnets(ctx, *rec); err != nil {
+		return err
+	}
+	if err := d.admitDiscovery(ctx, *rec); err != nil && !slices.Contains(changed, "discovery_lan") {
+		return err
+	}
+	t := d.traits(*rec)
+	t.LooseFilter = t.LooseFilter && !slices.Contains(changed, "host_access")
 	switch misreads := rec.Options.Misreads(); {
 	case len(misreads) > 0:
 		return misreads[0]
@@ -56,11 +70,11 @@ func (d *Driver) checkCreatable(ctx context.Context, rec record.Network) error {
 		return fmt.Errorf("its parent is now %s instead of %s; remove the network, and create it there", rec.Parent(), rec.Options.Parent)
 	case t.Parent:
 		rec.Parents = nil
-		return parent.Find(ctx, d.host, &rec, t)
+		return parent.Find(ctx, d.host, rec, t)
 	case t.Spans:
 		rec.Options.VNI = rec.VNI
-		rec.Options.Encrypted, _ = record.ParseEncryption(encryptionOption(rec)) // The value is valid.
-		return d.cluster.Admit(ctx, &rec)
+		rec.Options.Encrypted, _ = record.ParseEncryption(encryptionOption(*rec)) // The value is valid.
+		return d.cluster.Admit(ctx, rec)
 	}
 	return nil
 }
@@ -86,7 +100,27 @@ func (d *Driver) chosenOptions(rec record.Network, followsRouter *bool) map[stri
 	if t.Parent && followsRouter != nil {
 		options[record.OptionFollowRouter] = strconv.FormatBool(*followsRouter)
 	}
+	if types := formerDiscoveryTypes(rec.Options.Discovery); types != nil {
+		options["discovery_types"] = strings.Join(types, ",")
+	}
 	return options
+}
+
+// formerDiscoveryTypes lists all service types of a network whose default lacks storedDefaultTypes. It returns nil for
+// other networks.
+func formerDiscoveryTypes(d record.Discovery) []string {
+	usesDefault := len(d.Types) == 0 || slices.Contains(d.Types, record.TypesDefault)
+	isMissing := func(t string) bool { return !slices.Contains(d.Types, t) }
+	if !d.MDNS || !usesDefault || !slices.ContainsFunc(storedDefaultTypes, isMissing) {
+		return nil
+	}
+	types := slices.DeleteFunc(slices.Clone(d.Types), func(t string) bool { return t == record.TypesDefault })
+	for _, t := range servicetypes.Default {
+		if d.SSDP || strings.HasPrefix(t, "_") {
+			types = append(types, t)
+		}
+	}
+	return types
 }
 
 // unsavedPortsLocked returns the open ports of `weft publish` that a network's containers lose when they stop.

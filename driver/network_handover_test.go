@@ -1,12 +1,16 @@
 package driver
 
 import (
+	"context"
 	"encoding/json"
 	"net/netip"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/handover"
 )
 
@@ -67,4 +71,83 @@ func TestSuccessorKeepsHostFirewallAndAntispoof(t *testing.T) {
 	if o := r.replaceNet1(nil).Options; !o.HostFirewall || !o.NoAntispoof {
 		t.Errorf("created with %+v", o)
 	}
+}
+
+func TestSuccessorRelaysNoFurtherServiceTypes(t *testing.T) {
+	for _, protocols := range []string{"mdns", "mdns,ssdp"} {
+		body := createNetwork(net1, "10.1.0.0/24", `{"discovery":"`+protocols+`"}`)
+		for request, want := range map[string]string{body: "default", asRestored(body): "_ipp._tcp"} {
+			r := newRig(t)
+			r.must("CreateNetwork", request)
+			types := r.replaceNet1(map[string]string{"discovery": protocols}).Options.Discovery.Types
+			if !slices.Contains(types, want) || slices.Contains(types, "_smb._tcp") != (request == body) {
+				t.Errorf("%s: got %v", request, types)
+			}
+		}
+	}
+}
+
+func (r *rig) exportNet1(changed ...string) (*handover.Export, error) {
+	return r.d.ExportNetwork(r.t.Context(), handover.ExportRequest{Network: net1, Changed: changed})
+}
+
+func TestExportRefusesFaultUnlessItsOptionChanges(t *testing.T) {
+	for option, options := range map[string]string{
+		"discovery_lan": `{"discovery":"mdns","discovery_lan":"lan9"}`,
+		"host_access":   `{"mode":"ipvlan","parent":"lan9","host_access":"true"}`,
+	} {
+		r := newRig(t)
+		link := datapath.LinkFacts{Name: "lan9", Up: true, MTU: 1500}
+		r.host.card(link)
+		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", options))
+		link.Strict = true
+		if option == "discovery_lan" {
+			link.Master = "br0"
+		}
+		r.host.card(link)
+		if _, err := r.exportNet1("mtu"); err == nil {
+			t.Errorf("%s: not refused", option)
+		}
+		if _, err := r.exportNet1(option); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestExportRefusesSubnetThatHostHasJoined(t *testing.T) {
+	r := newRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	r.host.addressed = map[string][]netip.Prefix{"vpn0": {netip.MustParsePrefix("10.1.7.2/16")}}
+	if _, err := r.exportNet1(); err == nil {
+		t.Error("not refused")
+	}
+}
+
+// clusterWithMTU gives each network one MTU.
+type clusterWithMTU struct {
+	cluster
+	mtu int
+}
+
+func (c clusterWithMTU) Admit(_ context.Context, n *record.Network) error {
+	n.MTU = c.mtu
+	return nil
+}
+
+type spanningBridge struct{ mode.Bridge }
+
+func (spanningBridge) Traits(record.Network) mode.Traits { return mode.Traits{Spans: true} }
+
+func TestExportKeepsMTUOfUnreachableHost(t *testing.T) {
+	r := newRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mtu":"1300"}`))
+	backend, former := r.d.backends[record.ModeBridge], r.d.cluster
+	r.d.backends[record.ModeBridge] = spanningBridge{}
+	for chosen, want := range map[int]string{1300: "", 1450: "1300"} {
+		r.d.cluster = clusterWithMTU{mtu: chosen}
+		if x, err := r.exportNet1(); err != nil || x.Defaults["mtu"] != want {
+			t.Errorf("if the cluster chooses %d: got %+v, %v", chosen, x, err)
+		}
+	}
+	r.d.backends[record.ModeBridge], r.d.cluster = backend, former
 }

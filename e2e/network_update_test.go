@@ -46,6 +46,7 @@ func TestNetworkUpdateKeepsStateOfBridge(t *testing.T) {
 	h.weft(t, "network update shop -y", "no change is given")
 	h.weft(t, "network update shop -y -o fastpath=true", "fastpath", "exit status 1")
 	h.weft(t, "network update shop -y --subnet 10.9.0.0/24", "cannot change", "exit status 2")
+	h.weft(t, "network update shop -y -o egress=engine", "Opens: with egress=engine", "exit status 1")
 	if e.NetworkID(t, "shop") != id {
 		t.Fatal("a refused update has replaced the network")
 	}
@@ -82,9 +83,6 @@ func TestNetworkUpdateKeepsStateOfBridge(t *testing.T) {
 	for _, option := range []string{"reply=same", "reply=", "egress=engine", "egress=", "host_firewall=true", "egress=none -o host_firewall="} {
 		h.weft(t, "network update "+e.NetworkID(t, "proxy")[:12]+" -y -o "+option, "is updated")
 	}
-
-	e.WeftNetwork(t, "blog_back", "--label", "com.docker.compose.project=blog", "--label", "com.docker.compose.network=back")
-	h.weft(t, "network update blog_back -y -o mtu=1400", "  back:\n    driver_opts:\n      mtu: \"1400\"", "--force-recreate", "exit status 1")
 	e.CheckAgrees(t)
 }
 
@@ -98,7 +96,14 @@ func TestNetworkUpdateKeepsLeasesAndPins(t *testing.T) {
 	h.weft(t, "network update old -y -o host_access=true", "weft migrate --network old -o host_access=true", "exit status 1")
 	h.weft(t, "migrate --network old -y -o host_access=true", "now uses weft")
 	e.Sees(t, e.Machine, sharedLANFixed+":80", "pihole")
-	h.docker(t, "rm -f pihole")
+	const generated = "happy_turing" // The plugin keeps no address for such a name.
+	e.Run(t, "gone", "--network", "old")
+	e.Run(t, generated, "--network", "old")
+	h.docker(t, "rm -f gone")
+	dynamic := e.Address(t, generated, "old")
+	h.weft(t, "network update old -y -o mtu=9000", "as if it had --ip", "is as it was")
+	e.Sees(t, e.Machine, dynamic+":80", generated)
+	h.docker(t, "rm -f pihole "+generated)
 	h.docker(t, "network rm old")
 
 	e.LAN.DHCP(t, "lan0", harness.Client4, "198.51.100.110", "198.51.100.150")
@@ -163,9 +168,47 @@ func TestNetworkUpdateChangesOverlayHostByHost(t *testing.T) {
 	}
 	first.e.Finds(t, "app0", "app1")
 
+	const afterRemoval = 2
+	first.killedAfter(t, afterRemoval).weft(t, "network update blue -y -o rate_in=30mbit", "killed")
+	hosts[1].e.SetPolicy(t, "blue", guardPolicy+"deny 203.0.113.9 -> *\n")
+	first.weft(t, "network update blue -y", "now is replaced", "is updated")
+	if options := first.docker(t, "network inspect -f {{.Options}} blue"); !strings.Contains(options, "203.0.113.9") {
+		t.Errorf("the network was created without the other host's policy: %s", options)
+	}
+
 	hosts[1].e.Stop(t)
 	first.weft(t, "network update blue -y -o rate_in=10mbit", "is updated")
 	first.weft(t, "status --json", "policyByCommand", `"closed"`, "10.44.0.77")
 	hosts[1].e.Start(t)
 	hosts[1].e.WaitPlugin(t)
+}
+
+func TestNetworkUpdateAdviceChangesComposeNetwork(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "a project is created twice")
+	h := sharedHost{newComposeProject(t)}
+	services := fmt.Sprintf(`services:
+  db: {image: %s, container_name: db, hostname: db, entrypoint: [/probe, serve, "tcp:80", "tcp:81"], ports: ["8080:80", "8081:81"]}
+`, harness.Image)
+	const drivers = "    name: shop\n    driver: weft:latest\n    ipam: {driver: \"weft:latest\"}\n"
+	h.write(t, "compose.yaml", services+"networks:\n  default:\n"+drivers)
+	h.compose(t, "up", "-d")
+	h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8081", "db")
+	h.e.SetPolicy(t, "shop", guardPolicy)
+	reserve := "address reserve later " + h.e.Address(t, "db", "shop") + "0 02:00:00:00:00:77"
+	h.weft(t, reserve)
+	h.weft(t, "publish db 8082:80")
+
+	out := h.weft(t, "network update shop -y -o mtu=1400", reserve, "repeat weft publish", "exit status 1")
+	lines, _, _ := strings.Cut(out, "# Afterwards")
+	h.write(t, "compose.yaml", services+lines+drivers)
+	if strings.Contains(out, "compose down") {
+		h.compose(t, "down")
+		h.compose(t, "up", "-d")
+	} else {
+		h.compose(t, "up", "-d", "--force-recreate")
+	}
+	h.weft(t, "network update shop -y -o mtu=1400", "Nothing to do")
+	h.weft(t, reserve)
+	h.checkGuardedAndUp(t)
 }

@@ -45,17 +45,30 @@ func checkPolicy(n record.Network) error {
 	return nil
 }
 
-// admitPolicy gives a new network the policy that was last set on another host. It rejects options with a different
-// policy, because containers would be treated inconsistently, or more openly than the user requested. A swarm repeats
-// the network's original options, so in a swarm the later policy overrides the options.
-func (c *Cluster) admitPolicy(n *record.Network, others []cluster.Advertisement) error {
-	mine := policyOf(*n)
+// latestPolicy returns the policy that was set last, and the host that has it, or "" if none is later than mine.
+func (c *Cluster) latestPolicy(mine cluster.Policy, others []cluster.Advertisement) (cluster.Policy, string) {
 	last, host := mine, ""
 	for _, p := range others {
 		if p.Host != c.c.Host && !p.Gone && p.Policy.After(last) {
 			last, host = p.Policy, p.Name
 		}
 	}
+	return last, host
+}
+
+// RemotePolicy returns the policy that was last set for a VNI on other hosts, and its timestamp, or 0 if there is none.
+func (c *Cluster) RemotePolicy(ctx context.Context, vni uint32) (policy.Policy, uint64, error) {
+	last, _ := c.latestPolicy(cluster.Policy{}, c.queryHosts(ctx, vni))
+	p, err := readPolicy(last)
+	return p, last.Set, err
+}
+
+// admitPolicy gives a new network the policy that was last set on another host. It rejects options with a different
+// policy, because containers would be treated inconsistently, or more openly than the user requested. A swarm repeats
+// the network's original options, so in a swarm the later policy overrides the options.
+func (c *Cluster) admitPolicy(n *record.Network, others []cluster.Advertisement) error {
+	mine := policyOf(*n)
+	last, host := c.latestPolicy(mine, others)
 	if host != "" {
 		p, err := readPolicy(last)
 		if err != nil {

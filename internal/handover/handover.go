@@ -13,6 +13,10 @@ type ExportRequest struct {
 	Network string
 	// Removing announces the removal. Without it, the request fails if the network could not be created again.
 	Removing bool `json:",omitempty"`
+	// Changed lists the options that get other values. A fault of their present values is no obstacle.
+	Changed []string `json:",omitempty"`
+	// VNI stands for an overlay that is removed already. The response has only the policy that other hosts have set.
+	VNI uint32 `json:",omitempty"`
 }
 
 // Export describes an existing network. An option with the value "" is one to remove.

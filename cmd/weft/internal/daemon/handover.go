@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/handover"
 )
 
 // exportNetwork handles `weft network update` before it removes a network.
 func (p *components) exportNetwork(ctx context.Context, req handover.ExportRequest) (any, error) {
+	if req.VNI != 0 {
+		return p.exportRemotePolicy(ctx, req.VNI)
+	}
 	x, err := p.driver.ExportNetwork(ctx, req)
 	if x == nil {
 		return nil, err
@@ -19,6 +23,14 @@ func (p *components) exportNetwork(ctx context.Context, req handover.ExportReque
 		return x, nil
 	}
 	return x, p.ipam.CheckHandover(lan, subnets)
+}
+
+func (p *components) exportRemotePolicy(ctx context.Context, vni uint32) (*handover.Export, error) {
+	policy, set, err := p.cluster.RemotePolicy(ctx, vni)
+	if err != nil || set == 0 {
+		return nil, err
+	}
+	return &handover.Export{Overrides: record.PolicyOptions(policy), State: handover.State{Policy: policy.String(), PolicySet: set}}, nil
 }
 
 // importNetwork handles `weft network update` after it has created a network.

@@ -52,7 +52,7 @@ func NetworkAdvice(advice, version string) string {
 	if strings.Contains(advice, "--ipam-opt") && DropsIPAMOptions(version) {
 		text += fmt.Sprintf("; Compose %s drops `options`, so those need weft network create and `external: true`", version)
 	}
-	return text + "; edit the network in its Compose file, " + recreateAdvice(version)
+	return text + "; edit the network in its Compose file, " + RecreateAdvice(version)
 }
 
 // FlagsAsYAML replaces the flags of docker network create in a clause.
@@ -63,9 +63,9 @@ func FlagsAsYAML(clause string) string {
 	return strings.ReplaceAll(clause, " --mac-address", " `mac_address: ADDRESS` in its service")
 }
 
-// recreateAdvice says how to apply a change of a network. It avoids down, which detaches anonymous
+// RecreateAdvice says how to apply a change of a network. It avoids down, which detaches anonymous
 // volumes, if Compose is known to replace a changed network by itself.
-func recreateAdvice(version string) string {
+func RecreateAdvice(version string) string {
 	if atLeast(version, 2, 40, 0) {
 		return "then run docker compose up -d --force-recreate"
 	}

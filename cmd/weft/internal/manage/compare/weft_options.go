@@ -8,6 +8,7 @@ import (
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/overlay"
 )
 
 // WeftOptions returns the options with which weft behaves like a bridge, macvlan or ipvlan network of Docker.
@@ -59,11 +60,19 @@ func CheckOptions(options map[string]string, internal bool, subnets ...record.Su
 	}
 	raw := record.RespellOptions(map[string]any{plugin.OptionGeneric: generic, plugin.OptionInternal: internal})
 	n, err := record.ParseNetworkOptions(raw, []string{"bridge", "macvlan", "ipvlan", "overlay", "routed"}, "bridge")
-	if err != nil || n.Mode != "bridge" {
+	if err != nil {
 		return err
 	}
 	n.MTU = cmp.Or(n.Options.MTU, 1500) // The plugin chooses the real default.
 	n.Subnets = subnets
+	switch n.Mode {
+	case record.ModeMacvlan, record.ModeIPvlan:
+		return mode.Parent{Kind: n.Mode}.Validate(&n)
+	case record.ModeRouted:
+		return mode.Routed{}.Validate(&n)
+	case record.ModeOverlay:
+		return overlay.Backend{}.Validate(&n)
+	}
 	return mode.Bridge{}.Validate(&n)
 }
 

@@ -27,7 +27,7 @@ type Changes struct {
 var (
 	policyOptions = []string{"policy", "allow", "deny", "egress_policy"}
 	// placeOptions decide where the containers are, and so which addresses they can have.
-	placeOptions = []string{record.OptionMode, "parent", "bridge", plugin.OptionInternal, plugin.OptionEnableIPv4}
+	placeOptions = []string{record.OptionMode, "parent", "bridge", "vlan", plugin.OptionInternal, plugin.OptionEnableIPv4}
 	mtuOptions   = []string{"mtu", plugin.OptionMTU}
 	// sharedOptions must be the same on all hosts of an overlay.
 	sharedOptions = append([]string{
@@ -44,6 +44,11 @@ func (c Changes) keys() []string { return slices.Sorted(maps.Keys(c.Options)) }
 
 func (c Changes) hasAny(options ...string) bool {
 	return slices.ContainsFunc(c.keys(), func(key string) bool { return slices.Contains(options, key) })
+}
+
+// differingFrom returns the options that get another value than a network has.
+func (c Changes) differingFrom(n network) []string {
+	return slices.DeleteFunc(c.keys(), func(key string) bool { return sameValue(c.Options[key], n.Options[key]) })
 }
 
 // args returns the changes as flags.
@@ -149,7 +154,11 @@ func (c Changes) describe(from network) (lines []string) {
 func (n network) checkOptions() error {
 	var subnets []record.Subnet
 	for _, pool := range n.compared().Subnets() {
-		subnets = append(subnets, record.Subnet{Pool: pool, Gateway: netip.PrefixFrom(pool.Addr().Next(), pool.Bits())})
+		subnet := record.Subnet{Pool: pool}
+		if !onLAN(n.compared()) { // On a LAN, the first address may be the host's.
+			subnet.Gateway = netip.PrefixFrom(pool.Addr().Next(), pool.Bits())
+		}
+		subnets = append(subnets, subnet)
 	}
 	if err := compare.CheckOptions(n.Options, n.Internal, subnets...); err != nil {
 		return fmt.Errorf("network %s: %w", n.Name, err)

@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/handover"
 )
@@ -29,11 +31,14 @@ func (p *Plan) recreateSteps(n network, forward bool) []steps.Step {
 	// them in the journal, whose options n shares.
 	create.Do = func(ctx context.Context) error { return p.options.Docker.Step(n.createArgs()...).Do(ctx) }
 	restore := func(ctx context.Context) error {
-		err := p.restoreState(ctx)
+		err := p.restoreState(ctx, forward)
 		if err == nil || forward {
 			return err
 		}
 		p.warnings = append(p.warnings, fmt.Sprintf("Warning: not everything was restored: %v", err)) // The containers must return.
+		for _, command := range p.restoreCommands() {
+			p.warnings = append(p.warnings, "Repeat: "+command)
+		}
 		return nil
 	}
 	return []steps.Step{{Do: p.saveState}, p.removeStep(), create, {Do: restore}}
@@ -42,10 +47,10 @@ func (p *Plan) recreateSteps(n network, forward bool) []steps.Step {
 // saveState adds what commands have changed since the plan was made to the journal, with both of its networks.
 func (p *Plan) saveState(ctx context.Context) error {
 	id, err := p.presentID(ctx)
-	if id == "" {
+	if err != nil {
 		return err
 	}
-	x, err := p.export(ctx, handover.ExportRequest{Network: id, Removing: true})
+	x, err := p.latestState(ctx, id)
 	if x == nil {
 		return err
 	}
@@ -61,12 +66,53 @@ func (p *Plan) saveState(ctx context.Context) error {
 	return safefile.WriteJSON(p.journalPath(), p.move)
 }
 
-func (p *Plan) restoreState(ctx context.Context) error {
+// latestState exports the network with that ID. While an overlay is gone, another host may set a policy, and the plugin
+// then refuses the earlier one. So without an ID, the result is that policy, or nil.
+func (p *Plan) latestState(ctx context.Context, id string) (*handover.Export, error) {
+	if id != "" {
+		return p.export(ctx, handover.ExportRequest{Network: id, Removing: true})
+	}
+	vni, _ := strconv.ParseUint(p.move.From.Options[record.OptionVNI], 10, 32) // Only an overlay has it.
+	if vni == 0 {
+		return nil, nil
+	}
+	x, err := p.export(ctx, handover.ExportRequest{VNI: uint32(vni)})
+	if x == nil || x.State.PolicySet < p.move.Handover.PolicySet {
+		return nil, err
+	}
+	return x, nil
+}
+
+// restoreCommands returns the commands that repeat the network's reservations and its `weft expose`.
+func (p *Plan) restoreCommands() (lines []string) {
+	for _, r := range p.move.Handover.Reservations {
+		args := []string{r.Name, r.Address.String()}
+		if r.MAC != "" {
+			args = append(args, r.MAC)
+		}
+		lines = append(lines, p.options.Sudo+steps.Line("weft address reserve", args...))
+	}
+	slices.Sort(lines)
+	args := []string{p.name()}
+	for _, a := range p.move.Handover.HostAddrs {
+		args = append(args, a.Addr().String())
+	}
+	if len(args) > 1 {
+		lines = append(lines, p.options.Sudo+steps.Line("weft expose", args...))
+	}
+	return lines
+}
+
+func (p *Plan) restoreState(ctx context.Context, forward bool) error {
 	id, err := p.presentID(ctx)
 	if err != nil {
 		return err
 	}
-	return admin.Post(ctx, p.options.Socket, admin.PathImport, handover.ImportRequest{Network: id, State: *p.move.Handover}, new(struct{}))
+	state := *p.move.Handover
+	if forward && p.move.Changes.hasAny("antispoof") {
+		state.Unchecked = false
+	}
+	return admin.Post(ctx, p.options.Socket, admin.PathImport, handover.ImportRequest{Network: id, State: state}, new(struct{}))
 }
 
 // publishSteps returns the steps that open the ports of `weft publish` again which the plugin could not save.

@@ -119,6 +119,9 @@ func (p *Plan) readJournal() (err error) {
 		return fmt.Errorf("the %s of the network %s is unfinished; first type: %s", p.Verb(), p.name(), p.options.Sudo+p.move.command(p.move.leavesWeft()))
 	}
 	p.resumed = true
+	if p.Updates() {
+		p.notef("Any network that has the name %s now is replaced.", p.name())
+	}
 	if !sameChanges { // This is the way out if the plugin refuses both the old options and the new ones.
 		p.notef("An earlier update of %s did not finish. These changes replace its %s.", p.name(), strings.Join(p.move.Changes.args(), " "))
 		p.move.Changes = p.options.Changes

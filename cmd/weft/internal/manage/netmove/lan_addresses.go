@@ -6,11 +6,13 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/generatedname"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/slaac"
 )
 
@@ -56,6 +58,9 @@ func (p *Plan) fixAddresses() {
 // staysByName reports whether the plugin keeps a container's address for the successor of an updated network.
 func (p *Plan) staysByName(container string) bool {
 	from := p.move.From
+	if keep, err := input.Duration(from.IPAM.Options["keep"]); err == nil && keep < time.Hour { // It may end during the update.
+		return false
+	}
 	return !p.beforeDocker29() && samePlugin(from.IPAM.Driver, from.Driver) && !generatedname.Match(container)
 }
 

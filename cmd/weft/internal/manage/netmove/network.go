@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 )
 
 // network is the definition of a network, in the form of docker network inspect. One to be created has no ID.
@@ -44,7 +45,7 @@ func onLAN(n compare.Network) bool {
 
 // needsRouter reports whether containers leave the network through a router on the LAN.
 func (n network) needsRouter() bool {
-	routedByHost := strings.HasPrefix(n.Options["ipvlan_mode"], "l3")
+	routedByHost := strings.HasPrefix(input.Keyword(n.Options["ipvlan_mode"]), "l3")
 	return onLAN(n.compared()) && !n.Internal && n.Options["parent"] != "" && !routedByHost
 }
 

@@ -39,7 +39,9 @@ func (p *Plan) rollBack(ctx context.Context, runner steps.Runner) error {
 // earlier name as an option if a rule of the host needs that. The plan of an update has seen to that.
 func (p *Plan) original() network {
 	if p.Updates() {
-		return p.move.From
+		n := p.move.From
+		n.Labels = p.move.To.Labels // The pool is new here too, so the addresses must be fixed.
+		return n
 	}
 	n := p.move.From.successor()
 	unannounced := compare.Baseline{Networks: p.move.Baseline.Networks}

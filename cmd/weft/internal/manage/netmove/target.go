@@ -10,6 +10,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -49,7 +50,7 @@ func (p *Plan) planOnWeft() error {
 		p.move.From.assumeGateways()
 	}
 	p.move.To = p.move.Changes.apply(p.move.From.onWeft(p.options.Driver))
-	p.options.Egress = cmp.Or(p.options.Egress, p.move.Changes.Options["egress"])
+	p.options.Egress = cmp.Or(p.options.Egress, input.Keyword(p.move.Changes.Options["egress"]))
 	if onLAN(p.move.From.compared()) {
 		p.fixAddresses()
 	}

@@ -6,25 +6,20 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/handover"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/ipam/options"
 )
 
 // An update is a move from weft to weft.
-
-// ComposeError refuses to update the network of a Compose project.
-type ComposeError struct {
-	error
-	Lines string // what to merge into the Compose file
-}
 
 // Updates reports whether the network stays on weft, and gets other options.
 func (p *Plan) Updates() bool { return p.move.Handover != nil }
@@ -40,7 +35,8 @@ func (p *Plan) readUpdate(ctx context.Context) error {
 	case p.move.Changes.IsZero():
 		return fmt.Errorf("network %s: no change is given; add -o KEY=VALUE or --ipv6", from.Name)
 	}
-	export, err := p.export(ctx, handover.ExportRequest{Network: from.ID})
+	changed := p.move.Changes.differingFrom(*from)
+	export, err := p.export(ctx, handover.ExportRequest{Network: from.ID, Changed: changed})
 	if err != nil {
 		return err
 	}
@@ -58,20 +54,30 @@ func (p *Plan) readUpdate(ctx context.Context) error {
 	if err := p.applyChanges(); err != nil {
 		return err
 	}
-	if from.Labels[projectLabel] != "" {
-		return p.composeError(export.Overrides)
-	}
-	if warning := networks[i].Warning; warning != "" {
-		return fmt.Errorf("network %s: %s; correct that first, see weft doctor", from.Name, warning)
-	}
-	if len(export.State.HostAddrs) > 0 && p.move.To.hostHasGateway() {
-		return fmt.Errorf("network %s: with dns=true or egress=driver, the host has only the gateway's address; first type: %s",
-			from.Name, p.options.Sudo+steps.Line("weft expose", from.Name, "--remove"))
-	}
 	p.noteEffects(networks[i])
 	p.unchanged = maps.EqualFunc(from.Options, p.move.To.Options, sameValue) && from.EnableIPv6 == p.move.To.EnableIPv6
+	if from.Labels[projectLabel] != "" && !p.unchanged {
+		return p.composeError(export, networks[i])
+	}
+	if warning := networks[i].Warning; warning != "" && !endsWarning(changed, warning) {
+		return fmt.Errorf("network %s: %s; correct that first, see weft doctor", from.Name, warning)
+	}
 	_, err = p.presentID(ctx)
 	return err
+}
+
+// endsWarning reports whether a network's warning is due to one of the options that change.
+func endsWarning(changed []string, warning string) bool {
+	option, _, _ := strings.Cut(warning, "=")
+	if strings.Contains(warning, "strict rp_filter") {
+		option = "host_access"
+	}
+	return slices.Contains(changed, option)
+}
+
+func (n network) hasPolicy() bool {
+	restricts := func(option string) bool { return n.Options[option] != "" && input.Keyword(n.Options[option]) != "open" }
+	return slices.ContainsFunc(policyOptions, restricts)
 }
 
 // hostHasGateway reports whether the host takes the gateway's address of an overlay.
@@ -103,8 +109,23 @@ func (p *Plan) applyChanges() error {
 	if err := record.CheckComments(p.move.From.Options); err != nil { // A rollback would be refused too.
 		return fmt.Errorf("network %s: %w; correct that with weft policy set first", p.name(), err)
 	}
-	p.move.To = p.move.Changes.apply(p.move.From)
-	return p.move.To.checkOptions()
+	from := p.move.From
+	if misreads := options.Misreads(from.IPAM.Options, ""); len(misreads) > 0 && samePlugin(from.IPAM.Driver, from.Driver) {
+		return fmt.Errorf("network %s: %w; for that, remove the network, and create it again", from.Name, misreads[0])
+	}
+	p.move.To = p.move.Changes.apply(from)
+	if len(p.move.Handover.HostAddrs) > 0 && p.move.To.hostHasGateway() {
+		return fmt.Errorf("network %s: with dns=true or egress=driver, the host has only the gateway's address; first type: %s",
+			from.Name, p.options.Sudo+steps.Line("weft expose", from.Name, "--remove"))
+	}
+	if from.hasPolicy() && from.compared().Egress() != "engine" && p.move.To.compared().Egress() == "engine" {
+		p.notef("%swith egress=engine, the policy of %s covers neither published ports nor traffic to the outside", compare.OpensPrefix, from.Name)
+	}
+	err := p.move.To.checkOptions()
+	if err != nil && strings.Contains(err.Error(), "option host_firewall:") { // The plugin's default may have set it.
+		return fmt.Errorf("%w; -o host_firewall= removes it", err)
+	}
+	return err
 }
 
 func (p *Plan) otherDriverError(ctx context.Context) error {
@@ -120,24 +141,6 @@ func (p *Plan) otherDriverError(ctx context.Context) error {
 	}
 	move := journal{From: from, To: network{Driver: p.options.Driver}, Changes: Changes{Options: p.move.Changes.Options}}
 	return fmt.Errorf("network %s uses %s; to move it to weft, type: %s", from.Name, from.driverText(), p.options.Sudo+move.command(false))
-}
-
-// composeError has the lines for the changes, and for the overrides, which Compose would lose with the network.
-func (p *Plan) composeError(overrides map[string]string) error {
-	from, changes := p.move.From, p.move.Changes
-	options := maps.Collect(maps.All(overrides))
-	maps.Copy(options, changes.Options)
-	var added []string
-	for _, subnet := range p.move.To.compared().Subnets() {
-		if !slices.Contains(from.compared().Subnets(), subnet) {
-			added = append(added, subnet.String())
-		}
-	}
-	return ComposeError{
-		fmt.Errorf("network %s belongs to the Compose project %s; merge the lines above into its file, and type: docker compose up -d --force-recreate",
-			from.Name, from.Labels[projectLabel]),
-		create.ComposeChanges(from.Labels["com.docker.compose.network"], options, changes.IPv6, added),
-	}
 }
 
 // takeSubnets writes out the plugin's subnets and gateways. Docker shows 0.0.0.0/0 for some, and knows no new router.
@@ -165,7 +168,8 @@ func (p *Plan) planUpdate() error {
 	}
 	p.keepBridgeName()
 	from := p.move.From.compared()
-	if onLAN(from) && p.move.From.IPAM.Options["dhcp"] == "" && samePlugin(p.move.From.IPAM.Driver, from.Driver) {
+	sharesLAN := onLAN(from) || from.Options["bridge"] != ""
+	if sharesLAN && p.move.From.IPAM.Options["dhcp"] == "" && samePlugin(p.move.From.IPAM.Driver, from.Driver) {
 		p.fixAddresses()
 	}
 	p.noteVLAN()

@@ -1,14 +1,19 @@
 package netmove
 
 import (
+	"errors"
 	"fmt"
+	"net/netip"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/handover"
 )
 
 func TestUpdateAppliesOrRefusesChanges(t *testing.T) {
@@ -19,6 +24,14 @@ func TestUpdateAppliesOrRefusesChanges(t *testing.T) {
 		{`"policy":"closed"`, `"Options":{"fastpath":"true"}`, "network shop: option"},
 		{lan, `"Options":{"parent":"eth1"}`, "cannot change"},
 		{lan, `"Options":{"host_acess":""}`, "host_access"},
+		{`"bridge":"ovs:br0"`, `"Options":{"vlan":"20"}`, "cannot change"},
+		{lan, `"Options":{"host_address":"10.1.0.9"}`, "without host_access=true"},
+		{lan, `"Options":{"host_address":"10.1.0.1","host_access":"true"}`, "-o host_address=10.1.0.1"},
+		{`"mode":"ipvlan","parent":"eth0","ipvlan_mode":"L3"`, `"IPv6":true`, "/24 -o ipvlan_mode=L3"},
+		{`"mode":"routed"`, `"Options":{"egress":"none"}`, "conflicts with egress=none"},
+		{`"mode":"routed"`, `"Options":{"mtu":"1400"}`, "-o mtu=1400 -- shop"},
+		{overlay + `,"policy":"closed"`, `"Options":{"publish":"all","egress":"driver"}`, "conflicts with a policy"},
+		{`"host_firewall":"true"`, `"Options":{"egress":"none"}`, "-o host_firewall= removes it"},
 		{lan, `"IPv6":true`, "--subnet fec0:7766:"},
 		{overlay, `"Options":{"mtu":"1300"}`, "all hosts"},
 		{overlay, `"Options":{"encrypted":""}`, "all hosts"},
@@ -31,7 +44,7 @@ func TestUpdateAppliesOrRefusesChanges(t *testing.T) {
 		{``, `"Options":{"egress_allow":"example.com"}`, "-o egress_allow="},
 		{``, `"Options":{"dns":"true","discovery":"mdns","host_firewall":"true"}`, "-o host_firewall=true -- shop"},
 	} {
-		const format = `{"From":{"Name":"shop","Driver":"weft","IPAM":{"Config":[{"Subnet":"10.1.0.0/24"}]},"Options":{%s}},"Changes":{%s}}`
+		const format = `{"From":{"Name":"shop","Driver":"weft","IPAM":{"Config":[{"Subnet":"10.1.0.0/24"}]},"Options":{%s}},"Changes":{%s},"Handover":{}}`
 		p := Plan{move: decode[journal](t, fmt.Sprintf(format, c.options, c.changes))}
 		err := p.applyChanges()
 		got := fmt.Sprint(err)
@@ -80,5 +93,94 @@ func TestStoredUpdateCreatesNetworkWithItsPolicy(t *testing.T) {
 	}
 	if s := p.move.Handover; s.PolicySet == 0 || len(s.Reservations) != 1 || len(s.Predecessors) == 0 {
 		t.Errorf("the state is incomplete: %+v", s)
+	}
+}
+
+// updateOf returns the plan for a network with these options and IPAM options, before its changes are applied.
+func updateOf(t *testing.T, options, ipamOptions, changes string) *Plan {
+	t.Helper()
+	const format = `{"From":{"Name":"shop","Driver":"weft","Options":{%s},
+		"IPAM":{"Driver":"weft","Options":{%s},"Config":[{"Subnet":"10.1.0.0/24"}]}},"Changes":{"Options":{%s}},"Handover":{}}`
+	return &Plan{move: decode[journal](t, fmt.Sprintf(format, options, ipamOptions, changes))}
+}
+
+func TestUpdateAsksBeforeTrafficLeavesPolicy(t *testing.T) {
+	for _, c := range []struct {
+		options, changes string
+		opens            bool
+	}{
+		{`"policy":"closed"`, `"egress":"Engine"`, true},
+		{`"mode":"overlay","egress":"driver","deny":"a -> b"`, `"egress":""`, true},
+		{`"mode":"overlay","policy":"closed"`, `"dns":"true"`, false},
+		{`"policy":"open"`, `"egress":"engine"`, false},
+	} {
+		p := updateOf(t, c.options, "", c.changes)
+		if err := p.applyChanges(); err != nil || p.Opens() != c.opens {
+			t.Errorf("%+v: got %q, %v", c, p.notes, err)
+		}
+	}
+}
+
+func TestUpdateRefusesWhatWouldFailAfterRemoval(t *testing.T) {
+	exposed := updateOf(t, `"mode":"overlay"`, "", `"dns":"true"`)
+	exposed.move.Handover = decode[*handover.State](t, `{"HostAddrs":["10.1.0.250/24"]}`)
+	misread := updateOf(t, "", `"client_id":"01-02-03"`, `"mtu":"1400"`)
+	for want, p := range map[string]*Plan{"weft expose shop --remove": exposed, "ipam option client_id": misread} {
+		if err := p.applyChanges(); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
+func TestUpdateAndRollbackFixLANAddressesThatPluginForgets(t *testing.T) {
+	const lan = `"mode":"macvlan","parent":"eth0"`
+	for _, c := range []struct{ engine, options, ipamOptions, want string }{
+		{"26.1.5", lan, "", "10.1.0.3"},
+		{"26.1.5", `"bridge":"br0"`, "", "10.1.0.3"},
+		{"29.0.0", lan, `"keep":"0"`, "10.1.0.3"},
+		{"29.0.0", lan, `"keep":"7d"`, ""},
+		{"29.0.0", lan, "", ""},
+	} {
+		p := updateOf(t, c.options, c.ipamOptions, `"mtu":"1400"`)
+		p.info.ServerVersion = c.engine
+		db := member{ID: "0123456789ab", Name: "db", Endpoint: &engine.Endpoint{IPv4: netip.MustParseAddr("10.1.0.3")}}
+		p.move.Members = []member{db}
+		if err := errors.Join(p.applyChanges(), p.planUpdate()); err != nil {
+			t.Fatal(err)
+		}
+		for _, n := range []network{p.move.To, p.original()} {
+			if got := p.move.endpointOn(n, db).IPAMConfig.IPv4Address; got != c.want {
+				t.Errorf("%+v: got %q with %v", c, got, n.Options)
+			}
+		}
+	}
+}
+
+func TestWarningAdmitsOnlyUpdateThatEndsIt(t *testing.T) {
+	for warning, option := range map[string]string{
+		"dns=true finds no containers: the plugin lacks Docker's socket":          "dns",
+		"parent eth0: strict rp_filter drops the containers' packets to the host": "host_access",
+	} {
+		if !endsWarning([]string{option}, warning) || endsWarning([]string{"mtu"}, warning) {
+			t.Errorf("%s: want only %s to end it", warning, option)
+		}
+	}
+}
+
+func TestComposeRefusalNamesWhatRecreationLoses(t *testing.T) {
+	for version, advice := range map[string]string{"2.26.1": "docker compose down", "2.40.3": "--force-recreate"} {
+		p := updateOf(t, `"policy":"closed"`, "", `"egress":"engine"`)
+		p.move.From.Labels = map[string]string{"com.docker.compose.version": version}
+		p.move.Handover = decode[*handover.State](t, `{"HostAddrs":["10.1.0.250/24"],"Reservations":[{"Name":"db","Address":"10.1.0.7"}]}`)
+		if err := p.applyChanges(); err != nil {
+			t.Fatal(err)
+		}
+		x := decode[*handover.Export](t, `{"Defaults":{"encrypted":"wireguard"},"UnsavedPorts":{"e":["80:80"]}}`)
+		refusal, _ := errors.AsType[ComposeError](p.composeError(x, status.Network{}))
+		got := refusal.Lines + refusal.Error()
+		want := []string{advice, "encrypted: ", "# Opens: ", "weft address reserve db 10.1.0.7", "weft expose shop 10.1.0.250", "weft publish"}
+		if slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(got, text) }) {
+			t.Errorf("got %s, want %q", got, want)
+		}
 	}
 }

@@ -1,0 +1,53 @@
+package netmove
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/handover"
+)
+
+// ComposeError refuses to update the network of a Compose project.
+type ComposeError struct {
+	error
+	Lines string // what to merge into the Compose file
+}
+
+// composeError has the lines for the changes, and for what Compose would lose with the network.
+func (p *Plan) composeError(x *handover.Export, n status.Network) error {
+	from, changes := p.move.From, p.move.Changes
+	options := maps.Collect(maps.All(x.Overrides))
+	for _, key := range []string{record.OptionHostFirewall, record.OptionVNI, record.OptionEncrypted, "discovery_types"} {
+		if value := x.Defaults[key]; value != "" {
+			options[key] = value
+		}
+	}
+	maps.Copy(options, changes.Options)
+	var added []string
+	for _, subnet := range p.move.To.compared().Subnets() {
+		if !slices.Contains(from.compared().Subnets(), subnet) {
+			added = append(added, subnet.String())
+		}
+	}
+	lines := []string{create.ComposeChanges(from.Labels["com.docker.compose.network"], options, changes.IPv6, added)}
+	for _, command := range p.restoreCommands() {
+		lines = append(lines, "# Afterwards, repeat: "+command)
+	}
+	if len(n.Remembered) > 0 || len(x.UnsavedPorts) > 0 {
+		lines = append(lines, "# Afterwards, repeat weft publish for the ports that weft ps no longer shows.")
+	}
+	for _, note := range p.notes {
+		lines = append(lines, "# "+note)
+	}
+	return ComposeError{
+		fmt.Errorf("network %s belongs to the Compose project %s; merge the lines above into its file, %s",
+			from.Name, from.Labels[projectLabel], compose.RecreateAdvice(from.Labels["com.docker.compose.version"])),
+		strings.Join(lines, "\n"),
+	}
+}
