@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Every YAML block in the docs must be an example file that the tests run, or a part of one.
+// Every YAML block in the docs must be a file that the tests run, or a part of one: an example, or a guide's file.
 func TestDocsYAMLBlocksComeFromTestedExamples(t *testing.T) {
 	files, err := filepath.Glob("../examples/*.yaml")
 	if err != nil {
@@ -35,7 +35,9 @@ func TestDocsYAMLBlocksComeFromTestedExamples(t *testing.T) {
 	for _, name := range []string{"dhcp.yaml", "reservations.yaml", "space.yaml"} {
 		examples += "\n" + plain(read(t, "../e2e/testdata/ipam-options/"+name))
 	}
-	examples += "\n" + plain(read(t, "guides/pihole.md")) // TestPiholeGuideCommandsWork runs the page itself.
+	for _, guide := range glob(t, "guides/*.md") {
+		examples += "\n" + plain(read(t, guide)) // See TestGuidesHaveEngineTests.
+	}
 	block := regexp.MustCompile("(?ms)^```ya?ml\n(.*?)^```")
 	blocks := 0
 	for page, text := range pages(t) {
