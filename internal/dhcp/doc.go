@@ -9,7 +9,7 @@
 // A client need not exist yet. The messages name its MAC address (chaddr), and request broadcast replies: nothing is
 // sent to or from the leased address. Frames have the link's own MAC address, or the client's behind DHCP snooping.
 // In every message, clients identify themselves to servers by client identifiers of RFC 4361.
-// See docs/design/addresses.md.
+// See docs/design/dhcp.md.
 //
 // The link may be a bridge, or the parent of macvlan or ipvlan networks. Frames that a parent sends never reach the
 // links above it, so this package cannot reach a server in a container on the same parent, or on the host itself.

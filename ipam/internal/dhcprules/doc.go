@@ -2,7 +2,7 @@
 // address, what follows a refusal or silence, and what becomes of the lease when the container stops.
 //
 // It has no I/O, lock or clock. Package ipam reads the records and carries the steps out. The rules are also a table in
-// docs/design/addresses.md.
+// docs/design/dhcp.md.
 //
 // Entry points: [ChooseClient], [Next], [AtStop].
 package dhcprules
