@@ -1,4 +1,4 @@
-# examples/reservations.yaml with the network in the file, as docs/addresses.md shows it.
+# examples/reservations.yaml with the network in the file.
 # Needs Compose 5.5.1 or later, or Compose 1.
 services:
   db:
