@@ -1,6 +1,7 @@
 //go:build e2e
 
 // Package guarantees looks for histories of a host, a cluster or a swarm that break a promise of docs/guarantees.md.
+// It excuses only the exceptions of that page and of docs/design/guarantees.md.
 //
 // A [History] is a list of events: what a user types, and what happens to the host and its LAN. [Generate] makes one
 // from a seed, [Run] plays it, and [Shrink] removes the events that a violation does not need.

@@ -25,8 +25,8 @@ type promisedAddress struct {
 	lostByRouter bool // the router has lost its leases since
 }
 
-// promisedAddresses is the model of "the address stays". Each deletion is an exception of docs/guarantees.md.
-// From Docker 29 on, [dhcpClient] has the promises of DHCP networks.
+// promisedAddresses is the model of "the address stays". Each deletion is an exception of docs/guarantees.md or
+// docs/design/guarantees.md. From Docker 29 on, [dhcpClient] has the promises of DHCP networks.
 type promisedAddresses map[attachment]*promisedAddress
 
 // before ends the promises that an event ends. The model does not contain the event yet.
