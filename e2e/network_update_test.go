@@ -176,11 +176,9 @@ func TestNetworkUpdateChangesOverlayHostByHost(t *testing.T) {
 		t.Errorf("the network was created without the other host's policy: %s", options)
 	}
 
-	first.weft(t, "status --json", "10.44.0.77")
-	first.weft(t, "address forget later") // It may be from the other host's block, and then needs that host.
 	hosts[1].e.Stop(t)
 	first.weft(t, "network update blue -y -o rate_in=10mbit", "is updated")
-	first.weft(t, "status --json", "policyByCommand", `"closed"`)
+	first.weft(t, "status --json", "policyByCommand", `"closed"`, "10.44.0.77")
 	hosts[1].e.Start(t)
 	hosts[1].e.WaitPlugin(t)
 }

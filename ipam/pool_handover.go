@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weftnet/weft/internal/handover"
 )
@@ -29,6 +30,15 @@ func (i *IPAM) CheckHandover(lan string, subnets []netip.Prefix) error {
 		}
 	}
 	return nil
+}
+
+// KeepBlocks makes this host keep its part of a network's divided pools for the time d, even if the network is removed.
+func (i *IPAM) KeepBlocks(lan string, subnets []netip.Prefix, d time.Duration) {
+	for _, p := range i.poolsOfNetwork(lan, subnets) {
+		if p.blocks != nil {
+			p.blocks.KeepBlocks(d)
+		}
+	}
 }
 
 // ExportReservations returns the reservations of `weft address reserve` in the pools of a network.

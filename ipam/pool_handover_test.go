@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestReservationIsHandedToNextNetwork(t *testing.T) {
@@ -24,4 +26,51 @@ func TestReservationIsHandedToNextNetwork(t *testing.T) {
 	if saved := l.savedBindingsStatus(); len(saved) > 0 {
 		t.Errorf("saved bindings are left: %v", saved)
 	}
+}
+
+// borrowedAddress is a script after which beta has one address from the middle of alpha's block.
+const borrowedAddress = `
+	alpha: pool local 10.44.0.0/24 space=blue -> P
+	beta: pool local 10.44.0.0/24 space=blue -> P
+	beta: addr P 10.44.0.77 for db -> 10.44.0.77/24
+	beta: free P 10.44.0.77 -> ok`
+
+var dividedSubnets = []netip.Prefix{netip.MustParsePrefix("10.44.0.0/24")}
+
+func TestNextNetworkGetsBorrowedAddressWhileItsOwnerIsOff(t *testing.T) {
+	t.Parallel()
+	for keep, want := range map[time.Duration]string{0: "error: …alpha…", time.Hour: "10.44.0.77/24"} {
+		synctest.Test(t, func(t *testing.T) {
+			l, all := newSites(t, 2)
+			play(t, l, all, div24, borrowedAddress)
+			all[1].KeepBlocks("", dividedSubnets, keep)
+			// The driver refuses the first successor, and the second one is the rollback.
+			play(t, l, all, div24, `
+				alpha: off
+				beta: unpool P -> ok
+				beta: pool local 10.44.0.0/24 space=blue -> P
+				beta: unpool P -> ok
+				beta: pool local 10.44.0.0/24 space=blue -> P
+				beta: addr P 10.44.0.77 for db -> `+want)
+		})
+	}
+}
+
+func TestKeptBlocksAreHandedOverIfNoNetworkFollows(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, borrowedAddress)
+		beta := all[1]
+		beta.KeepBlocks("", dividedSubnets, 10*time.Minute)
+		play(t, l, all, div24, "beta: unpool P -> ok")
+		time.Sleep(9 * time.Minute)
+		if len(beta.blocksOf(div24).Of("id-beta")) == 0 {
+			t.Error("beta has handed its blocks over too early")
+		}
+		time.Sleep(3 * time.Minute)
+		if left := all[0].blocksOf(div24).Of("id-beta"); len(left) > 0 {
+			t.Errorf("beta still has %v", left)
+		}
+	})
 }

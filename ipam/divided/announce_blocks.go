@@ -81,9 +81,12 @@ func (l *Ledger) maintain(ctx context.Context, due bool) error {
 	knowsAll := l.knowsAll(hosts)
 	l.mu.Lock()
 	h, news := l.saved, l.news
-	l.news = false
+	postponed := h.Left && l.keepsBlocksLocked()
+	l.news = news && postponed
 	l.mu.Unlock()
 	switch {
+	case postponed:
+		return nil
 	case h.Left && !news && (!due || knowsAll || h.over(l.host)):
 		return nil
 	case h.Left && len(h.Map.Of(l.host)) > 0:

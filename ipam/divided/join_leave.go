@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"time"
 
 	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/options"
@@ -41,9 +42,20 @@ func (l *Ledger) Join(ctx context.Context, t *networks.Terms) error {
 func (l *Ledger) Leave(ctx context.Context) error {
 	return l.change(ctx, func(h *ledgerRecord) error {
 		h.Left, l.news = true, true
-		if l.confirmed { // an unconfirmed record may list addresses that this host has since given to a third host
+		// An unconfirmed record may list addresses that this host has since given to a third host.
+		if l.confirmed && !l.keepsBlocksLocked() {
 			h.Map = h.Map.Return(l.host, func(netip.Addr) bool { return false })
 		}
 		return nil
 	})
 }
+
+// KeepBlocks makes this host keep its blocks for the time d, even if it leaves the pool. It can then rejoin with the
+// same addresses while their former owner is unreachable. Other hosts can still request addresses from it.
+func (l *Ledger) KeepBlocks(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.keepUntil = time.Now().Add(d)
+}
+
+func (l *Ledger) keepsBlocksLocked() bool { return time.Now().Before(l.keepUntil) }

@@ -106,6 +106,7 @@ type Ledger struct {
 	taking     bool              // this host is taking over blocks
 	creating   bool              // this host is about to create the space, unless another host has it
 	yielded    bool              // another host is creating the space, and this host gives way
+	keepUntil  time.Time         // see [Ledger.KeepBlocks]
 	lastLogged string            // the error that was logged last
 
 	savedBy map[string][]netip.Addr // see [Ledger.KeptElsewhere]; by host ID

@@ -3,10 +3,14 @@ package daemon
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/handover"
 )
+
+// successorWait is how long a host's blocks of addresses wait for the successor of a removed network.
+const successorWait = 10 * time.Minute
 
 // exportNetwork handles `weft network update` before it removes a network.
 func (p *components) exportNetwork(ctx context.Context, req handover.ExportRequest) (any, error) {
@@ -20,6 +24,7 @@ func (p *components) exportNetwork(ctx context.Context, req handover.ExportReque
 	lan, subnets := p.driver.SubnetsOf(req.Network)
 	x.State.Reservations = p.ipam.ExportReservations(lan, subnets)
 	if req.Removing {
+		p.ipam.KeepBlocks(lan, subnets, successorWait)
 		return x, nil
 	}
 	return x, p.ipam.CheckHandover(lan, subnets)
@@ -36,6 +41,7 @@ func (p *components) exportRemotePolicy(ctx context.Context, vni uint32) (*hando
 // importNetwork handles `weft network update` after it has created a network.
 func (p *components) importNetwork(ctx context.Context, req handover.ImportRequest) (any, error) {
 	lan, subnets := p.driver.SubnetsOf(req.Network)
+	p.ipam.KeepBlocks(lan, subnets, 0)
 	err := p.driver.ImportNetwork(ctx, req)
 	return struct{}{}, errors.Join(err, p.ipam.ImportReservations(ctx, lan, subnets, req.State.Reservations))
 }
