@@ -31,7 +31,7 @@ containers keep running, and still get what arrives. A container's drain ends wi
 	find := p.socketFlags(c.Flags())
 	all := c.Flags().Bool("all", false, "drain all containers of this host")
 	undo := c.Flags().Bool("undo", false, "announce the containers again")
-	wait := durationFlag(c.Flags(), "wait", 5*time.Second, "time for the routers to follow")
+	wait := waitFlag(c.Flags(), 5*time.Second, "time for the routers to follow")
 	c.RunE = func(c *cobra.Command, words []string) error {
 		ctx := c.Context()
 		switch {

@@ -56,7 +56,7 @@ the network further options.`,
 	egress := flags.String("egress", "", "`who` publishes ports: engine (default with Traefik or nginx-proxy) or driver")
 	yes := flags.BoolP("yes", "y", false, "recreate or restart the containers without asking")
 	pluginName := p.localPluginFlag(c)
-	wait := durationFlag(flags, "wait", 2*time.Minute, "how long names and ports may take to work again")
+	wait := waitFlag(flags, 2*time.Minute, "how long names and ports may take to work again")
 	newRunner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if err := checkNetworkFlag(c, *networks); err != nil {

@@ -29,7 +29,7 @@ parent, and what the hosts of an overlay must share cannot change. For the polic
 	options := flags.StringArrayP("opt", "o", nil, "set an option, `KEY=VALUE`; KEY= removes it")
 	ipv6 := flags.Bool("ipv6", false, "add IPv6; --ipv6=false removes it")
 	yes := flags.BoolP("yes", "y", false, "restart the containers without asking")
-	wait := durationFlag(flags, "wait", 2*time.Minute, "how long names and ports may take to work again")
+	wait := waitFlag(flags, 2*time.Minute, "how long names and ports may take to work again")
 	addressFlags := []string{"subnet", "gateway", "range", "ip-range", "ipam-opt", "parent"} // They exist to be refused with a reason.
 	for _, name := range addressFlags {
 		flags.String(name, "", "")

@@ -66,7 +66,7 @@ func newHomeLab() *homeLab {
 	l.addNetwork("nextcloud_default", "172.16.177.1/24", "nextcloud-app-1 nextcloud-db-1 nextcloud-redis-1 nextcloud-cron-1")
 	l.addNetwork("immich_default", "172.16.178.1/24", "immich-immich-server-1 immich-immich-machine-learning-1 immich-redis-1 immich-database-1")
 	l.addNetwork("monitoring_default", "172.16.179.1/24 fd3c:91a2:77be:3::1/64", "monitoring-grafana-1 monitoring-prometheus-1 monitoring-loki-1")
-	l.addNetwork("apps", "172.16.180.1/24", "mail gitea syncthing mosquitto sonarr radarr coturn")
+	l.addNetwork("apps", "172.16.180.1/24", "mail gitea syncthing navidrome sonarr radarr coturn")
 	for _, port := range []uint16{25, 143, 465, 587, 993, 4190} {
 		l.publish("mail", "", port)
 	}

@@ -28,7 +28,7 @@ To try each pair of hosts, run it on all of them at once with --wait: the endpoi
 The exit code is 0 if everything answers, 1 if not, and 2 if the arguments are wrong.`,
 		Example: "  weft test\n  weft test blue --wait 20s",
 	}
-	wait := durationFlag(c.Flags(), "wait", 0, "how long to wait for the endpoints of other hosts before pinging, at most 1m")
+	wait := waitFlag(c.Flags(), 0, "how long to wait for the endpoints of other hosts before pinging, at most 1m")
 	find := p.socketFlags(c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		if *wait < 0 || *wait > time.Minute {

@@ -8,9 +8,9 @@ import (
 	"github.com/weftnet/weft/internal/input"
 )
 
-// durationFlag defines a flag like pflag's Duration that takes the spellings of input.Duration.
-func durationFlag(fs *pflag.FlagSet, name string, byDefault time.Duration, usage string) *time.Duration {
-	fs.Var((*durationValue)(&byDefault), name, usage)
+// waitFlag defines --wait like pflag's Duration, but with the spellings of input.Duration.
+func waitFlag(fs *pflag.FlagSet, byDefault time.Duration, usage string) *time.Duration {
+	fs.Var((*durationValue)(&byDefault), "wait", usage)
 	return &byDefault
 }
 
