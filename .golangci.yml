@@ -178,6 +178,7 @@ linters:
             - "!**/cmd/weft/internal/inspect/enginedefaults/**"
             - "!**/cmd/weft/internal/inspect/explain/**"
             - "!**/cmd/weft/internal/inspect/macfilter/**"
+            - "!**/cmd/weft/internal/inspect/netchange/**"
             - "!**/cmd/weft/internal/inspect/portreader/**"
             - "!**/cmd/weft/internal/manage/**"
             - "!**/internal/engine/**"

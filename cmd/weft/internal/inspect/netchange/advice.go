@@ -85,10 +85,10 @@ func CanUpdate(n engine.Network, own status.Network, flag string) bool {
 		return false
 	}
 	key, _, _ := strings.Cut(strings.TrimPrefix(flag, "-o "), "=")
-	fixed := []string{"mode", "parent", "bridge", "policy", "allow", "deny", "egress_policy", plugin.OptionInternal, plugin.OptionEnableIPv4, plugin.OptionEnableIPv6}
+	fixed := slices.Concat(PolicyOptions, PlaceOptions, []string{plugin.OptionEnableIPv6})
 	switch own.Mode {
 	case record.ModeOverlay:
-		fixed = append(fixed, IPv6, record.OptionVNI, record.OptionJoin, "port", "mtu", plugin.OptionMTU, record.OptionEncrypted)
+		fixed = slices.Concat(fixed, SharedOptions, []string{IPv6})
 	case record.ModeRouted:
 		fixed = append(fixed, IPv6)
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
@@ -25,14 +26,7 @@ type Changes struct {
 }
 
 var (
-	policyOptions = []string{"policy", "allow", "deny", "egress_policy"}
-	// placeOptions decide where the containers are, and so which addresses they can have.
-	placeOptions = []string{record.OptionMode, "parent", "bridge", "vlan", plugin.OptionInternal, plugin.OptionEnableIPv4}
-	mtuOptions   = []string{"mtu", plugin.OptionMTU}
-	// sharedOptions must be the same on all hosts of an overlay.
-	sharedOptions = append([]string{
-		record.OptionVNI, "com.docker.network.driver.overlay.vxlanid_list", "port", record.OptionEncrypted, record.OptionJoin,
-	}, mtuOptions...)
+	mtuOptions = []string{"mtu", plugin.OptionMTU}
 	// portOptions can close published ports on purpose.
 	portOptions = []string{"egress", "group", plugin.OptionHostBinding, plugin.OptionGateway4, plugin.OptionGateway6, plugin.OptionInhibitIPv4}
 )
@@ -68,17 +62,17 @@ func (c Changes) check(n network) error {
 	mode := n.compared().Mode()
 	for _, key := range c.keys() {
 		switch {
-		case slices.Contains(policyOptions, key) && onLAN(n.compared()):
+		case slices.Contains(netchange.PolicyOptions, key) && onLAN(n.compared()):
 			return fmt.Errorf("-o %s: mode %s has no policy, because frames between its containers do not pass the host's firewall; "+
 				"for a policy, use a bridge network", key, mode)
-		case slices.Contains(policyOptions, key):
+		case slices.Contains(netchange.PolicyOptions, key):
 			return fmt.Errorf("-o %s: the policy of a weft network changes without a restart; write it to a file, and type: %s FILE",
 				key, steps.Line("weft policy set", n.Name))
-		case slices.Contains(placeOptions, key):
+		case slices.Contains(netchange.PlaceOptions, key):
 			return fmt.Errorf("-o %s: cannot change, because the containers keep their addresses; remove the network, and create it again", key)
 		case key == plugin.OptionEnableIPv6:
 			return fmt.Errorf("-o %s: use weft network update with --ipv6 or --ipv6=false", key)
-		case mode == record.ModeOverlay && slices.Contains(sharedOptions, key):
+		case mode == record.ModeOverlay && slices.Contains(netchange.SharedOptions, key):
 			return fmt.Errorf("-o %s: %s", key, onAllHosts)
 		case c.Options[key] == "":
 			if err := record.CheckOptionName(mode, key); err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
@@ -77,7 +78,7 @@ func endsWarning(changed []string, warning string) bool {
 
 func (n network) hasPolicy() bool {
 	restricts := func(option string) bool { return n.Options[option] != "" && input.Keyword(n.Options[option]) != "open" }
-	return slices.ContainsFunc(policyOptions, restricts)
+	return slices.ContainsFunc(netchange.PolicyOptions, restricts)
 }
 
 // hostHasGateway reports whether the host takes the gateway's address of an overlay.
