@@ -22,6 +22,8 @@ const (
 	vpnFile = "../examples/vpn.yaml"
 	// vpnSite is an address of the client's machine, which is the VPN's other end and the internet.
 	vpnSite = "1.1.1.1"
+	// addressEchoSite is the guide's site that prints its client's address. The provider resolves it to vpnSite.
+	addressEchoSite = "icanhazip.com"
 )
 
 // importWireGuardImage builds the substitute for the example's image from this machine's programs.
@@ -61,16 +63,7 @@ func vpnProvider(t *testing.T, e *harness.Engine) {
 	c, name := e.LAN.Client, "wgx"+e.LAN.Client.PID()
 	socket := "/var/run/wireguard/" + name + ".sock"
 	t.Cleanup(func() { _ = os.Remove(socket) })
-	start := func(args ...string) {
-		cmd := c.InNet(args...)
-		output := waittest.Output(t)
-		cmd.Stdout, cmd.Stderr = output, output
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { harness.KillProcess(cmd) })
-	}
-	start("wireguard-go", "-f", name)
+	startProviderDaemon(t, e, "wireguard-go", "-f", name)
 	// wg must not run any earlier. It deletes a socket that does not listen yet, and wireguard-go then exits.
 	waittest.For(t, "wireguard-go listens on its control socket", func() error {
 		conn, err := new(net.Dialer).DialContext(t.Context(), "unix", socket)
@@ -82,9 +75,22 @@ func vpnProvider(t *testing.T, e *harness.Engine) {
 	c.Net(t, "sh", "-ec", script, "sh", e.Dir, harness.Client4, vpnSite, name)
 	program := filepath.Join(e.Dir, "dnsmasq-vpn") // run a copy of dnsmasq, because AppArmor confines the original path
 	c.Net(t, "sh", "-c", `cp "$(command -v dnsmasq)" "$0"`, program)
-	start(program, "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=", "--no-resolv", "--no-hosts",
-		"--address=/site.test/"+vpnSite, "--local=/test/", "--interface="+name)
+	startProviderDaemon(t, e, program, "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=",
+		"--no-resolv", "--no-hosts", "--address=/site.test/"+addressEchoSite+"/"+vpnSite,
+		"--local=/test/"+addressEchoSite+"/", "--interface="+name)
 	c.Serve(t, "tcp:7000")
+}
+
+// startProviderDaemon runs a program on the provider's machine until the test ends.
+func startProviderDaemon(t *testing.T, e *harness.Engine, args ...string) {
+	t.Helper()
+	cmd := e.LAN.Client.InNet(args...)
+	output := waittest.Output(t)
+	cmd.Stdout, cmd.Stderr = output, output
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { harness.KillProcess(cmd) })
 }
 
 // providerCount returns the value of one of the provider's counters.
