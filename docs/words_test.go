@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Every YAML block in the docs must be a file that the tests run, or a part of one: an example, or a guide's file.
+// Every YAML block in the docs must be a file that the tests run, or a part of one: an example, or a page's own file.
 func TestDocsYAMLBlocksComeFromTestedExamples(t *testing.T) {
 	files, err := filepath.Glob("../examples/*.yaml")
 	if err != nil {
@@ -20,13 +20,13 @@ func TestDocsYAMLBlocksComeFromTestedExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	comment, readme := regexp.MustCompile(`(?m) +#.*$`), read(t, "../README.md")
+	comment, index := regexp.MustCompile(`(?m) +#.*$`), read(t, "../examples/README.md")
 	plain := func(s string) string { return comment.ReplaceAllString(s, "") }
 	examples := ""
 	for _, f := range append(files, more...) {
 		examples += "\n" + plain(read(t, f))
-		if name := strings.TrimPrefix(f, "../"); !strings.Contains(readme, "]("+name+")") {
-			t.Errorf("README.md does not lead to %s", name)
+		if name := strings.TrimPrefix(f, "../examples/"); !strings.Contains(index, "]("+name+")") {
+			t.Errorf("examples/README.md does not lead to %s", name)
 		}
 	}
 	if strings.Contains(examples, " options:") {
@@ -38,6 +38,7 @@ func TestDocsYAMLBlocksComeFromTestedExamples(t *testing.T) {
 	for _, guide := range glob(t, "guides/*.md") {
 		examples += "\n" + plain(read(t, guide)) // See TestGuidesHaveEngineTests.
 	}
+	examples += "\n" + plain(read(t, "../README.md")) // TestGettingStartedCommandsWork runs its file.
 	block := regexp.MustCompile("(?ms)^```ya?ml\n(.*?)^```")
 	blocks := 0
 	for page, text := range pages(t) {

@@ -148,7 +148,9 @@ func (s *bystanderSite) startExamples() {
 	s.observer.Label("host sub-interface", s.host.Eventually(t, `ip -oneline address | grep -oP 'wfs\w+ +inet \K169[0-9.]+(?=/32)'`))
 
 	token, _, _ := strings.Cut(s.host.Must(t, readme("weft cluster token")), "\n")
-	s.peer.Must(t, strings.Replace(readme("weft cluster join"), "TOKEN", token, 1))
+	join, ping := cutLastCommand(readme("weft cluster join"))
+	s.peer.Must(t, strings.Replace(join, "TOKEN", token, 1))
+	s.peer.Eventually(t, ping)
 	s.peer.Must(t, "docker run -d --name client --network blue nginx")
 
 	project, err := os.ReadFile("../examples/compose.yaml")

@@ -191,6 +191,9 @@ func TestComposeExamplesWork(t *testing.T) {
 	}
 	table := exampleTable()
 	for _, f := range files {
+		if filepath.Base(f) == "README.md" {
+			continue
+		}
 		if filepath.Base(f) == "cluster" {
 			continue // TestClusterExamplesWorkOnTwoHosts runs these files, which need several hosts.
 		}

@@ -23,42 +23,42 @@ const (
 `
 )
 
-// TestReadmeCommandsAreTested checks that each command of the README runs, in the README's order: in
-// TestGettingStartedCommandsWork, or in .ci/run. TestReadmeLeadsFromRegistryToSwarmService runs the rest.
+// needsClone reports whether a block of the README runs make.
+func needsClone(block string) bool { return strings.HasPrefix(block, "sudo make ") }
+
+// TestReadmeCommandsAreTested checks that .ci/run types the README's commands for a clone, in their order.
+// TestGettingStartedCommandsWork and TestReadmeLeadsFromRegistryToSwarmService run the other blocks.
 func TestReadmeCommandsAreTested(t *testing.T) {
 	t.Parallel()
 	script, err := os.ReadFile("../.ci/run")
 	if err != nil {
 		t.Fatal(err)
 	}
-	const ci, guide = ".ci/run", "Getting started"
-	remaining := map[string][]string{
-		ci:    strings.Split(string(script), "\n"),
-		guide: strings.Split(strings.Join(commandBlocks(t, "../docs/getting-started.md"), ""), "\n"),
-	}
-	blocks := slices.DeleteFunc(commandBlocks(t, "../README.md"), needsRegistry)
+	blocks := commandBlocks(t, "../README.md")
+	blocks = slices.DeleteFunc(blocks, func(block string) bool { return !needsClone(block) })
 	if len(blocks) == 0 {
-		t.Fatal("the README has no commands")
+		t.Fatal("the README has no commands for a clone")
 	}
+	remaining := strings.Split(string(script), "\n")
 	for line := range strings.Lines(strings.Join(blocks, "")) {
 		command, _, _ := strings.Cut(strings.TrimPrefix(line, "sudo "), "#")
-		where := guide
-		if strings.HasPrefix(command, "make ") {
-			where = ci
-		}
-		i := slices.Index(remaining[where], strings.TrimSpace(command))
+		i := slices.Index(remaining, strings.TrimSpace(command))
 		if i < 0 {
-			t.Fatalf("%s does not type %q at this point", where, command)
+			t.Fatalf(".ci/run does not type %q at this point", command)
 		}
-		remaining[where] = remaining[where][i+1:]
+		remaining = remaining[i+1:]
 	}
 }
 
+// TestGettingStartedCommandsWork follows the tour. On the way, it types the README's blocks that need neither a clone
+// nor a registry.
 func TestGettingStartedCommandsWork(t *testing.T) {
 	t.Parallel()
 	r := newPageReader(t, "../docs/getting-started.md")
+	readme := &pageReader{t: t, one: r.one, two: r.two, blocks: commandBlocks(t, "../README.md")}
+	readme.blocks = slices.DeleteFunc(readme.blocks, func(block string) bool { return needsClone(block) || needsRegistry(block) })
 	r.types("weft install", r.one, r.two)
-	listed := r.types("--lan", r.one)
+	listed := r.types(readme.next("--lan"), r.one) // The tour repeats this block.
 	address := r.one.PlaceOf(t, "web", "lan").IPAddress
 	r.wantText(listed, address)
 	r.wantPageOnLAN(address)
@@ -67,12 +67,10 @@ func TestGettingStartedCommandsWork(t *testing.T) {
 	r.types("weft set METRICS", r.one)
 	r.wantText(r.one.Net(t, "curl", "-fsS", "--noproxy", "*", "http://localhost:9793"), "<title>")
 
-	r.grantsSocketIfNeeded()
-	r.token, _, _ = strings.Cut(r.types("weft cluster token", r.one), "\n")
-	address = r.one.PlaceOf(t, "db", "blue").IPAddress
-	r.wantText(r.types("weft cluster join", r.two), "bytes from "+address)
-	r.wantText(r.types("weft cluster ps", r.two), "db    host1  blue     "+address)
-	r.examinesRemoteName(address)
+	r.installsCompose()
+	readme.runsReadmeProject()
+	readme.connectsReadmeHosts()
+	readme.wantNoBlockLeft()
 
 	r.startsProject()
 	r.types("weft migrate", r.one)
@@ -80,8 +78,10 @@ func TestGettingStartedCommandsWork(t *testing.T) {
 	r.types("--undo", r.one)
 	r.wantProjectOn("bridge")
 
-	r.types("docker rm", r.one)
-	r.types("weft uninstall", r.two, r.one)
+	r.one.Must(t, "rm", "-f", "db")
+	runScript(t, r.two, "docker network rm blue; weft uninstall --all")
+	r.one.Must(t, "network", "rm", "blue")
+	r.types("weft uninstall", r.one)
 	for _, e := range []*harness.Engine{r.one, r.two} {
 		if left := e.Must(t, "plugin", "ls", "-q"); left != "" {
 			t.Errorf("%s still has the plugin %s", e.Name, left)
@@ -172,6 +172,52 @@ func (r *pageReader) types(with string, hosts ...*harness.Engine) (out string) {
 	return out
 }
 
+// cutLastCommand splits a block before its last line.
+func cutLastCommand(block string) (before, last string) {
+	i := strings.LastIndex(strings.TrimRight(block, "\n"), "\n") + 1
+	return block[:i], strings.TrimSpace(block[i:])
+}
+
+// typesAndRetries runs the next block, and repeats its last command until that prints a text. Names and addresses
+// spread in the background, and a test types faster than a reader.
+func (r *pageReader) typesAndRetries(with string, e *harness.Engine, want string) {
+	r.t.Helper()
+	setup, check := cutLastCommand(strings.ReplaceAll(r.next(with), "TOKEN", r.token))
+	runScript(r.t, e, setup)
+	waittest.For(r.t, check+" prints "+want, func() error {
+		if out := runScript(r.t, e, check+" 2>&1 || true"); !strings.Contains(out, want) {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+// runsReadmeProject starts the README's Compose file, checks it, and removes the project.
+func (r *pageReader) runsReadmeProject() {
+	t := r.t
+	t.Helper()
+	r.one.Must(t, "tag", "nginx", "redis")
+	runScript(t, r.one, "mkdir first; cd first; cat >compose.yaml <<'END'\n"+r.next("services:")+"END\ndocker compose up -d")
+	r.wantPageOnLAN(r.one.PlaceOf(t, "app", "lan").IPAddress)
+	waittest.For(t, "app reaches cache by name", func() error {
+		_, err := r.one.Docker("exec", "app", "wget", "-qO-", "http://cache")
+		return err
+	})
+	runScript(t, r.one, "cd first; docker compose down -t 0")
+}
+
+// connectsReadmeHosts types the README's blocks for two hosts.
+func (r *pageReader) connectsReadmeHosts() {
+	t := r.t
+	t.Helper()
+	r.grantsSocketIfNeeded()
+	r.token, _, _ = strings.Cut(r.types("weft cluster token", r.one), "\n")
+	address := r.one.PlaceOf(t, "db", "blue").IPAddress
+	r.typesAndRetries("weft cluster join", r.two, "bytes from "+address)
+	r.wantText(runScript(t, r.two, "weft cluster ps"), "db    host1  blue     "+address)
+	r.examinesRemoteName(address)
+}
+
 // grantsSocketIfNeeded does what the page says for Docker before 29, where names are refused without the socket.
 func (r *pageReader) grantsSocketIfNeeded() {
 	r.t.Helper()
@@ -203,8 +249,8 @@ func (r *pageReader) examinesRemoteName(address string) {
 	r.two.Must(t, "rm", "-f", "app", "db")
 }
 
-// startsProject gives the first host `docker compose`, and a project that runs on Docker's own bridge.
-func (r *pageReader) startsProject() {
+// installsCompose gives the first host `docker compose`.
+func (r *pageReader) installsCompose() {
 	r.t.Helper()
 	dir, client, err := harness.Tree("29")
 	if err != nil {
@@ -213,6 +259,11 @@ func (r *pageReader) startsProject() {
 	loader := client[:len(client)-1]
 	compose := filepath.Join(dir, "usr/libexec/docker/cli-plugins/docker-compose")
 	writeLauncher(r.t, filepath.Join(r.one.Dir, "cli-plugins/docker-compose"), append(loader, compose))
+}
+
+// startsProject gives the first host a project that runs on Docker's own bridge.
+func (r *pageReader) startsProject() {
+	r.t.Helper()
 	runScript(r.t, r.one, fmt.Sprintf("echo '%s' >compose.yaml; echo COMPOSE_PROJECT_NAME=shop >.env; docker compose up -d", shopProject))
 	r.wantProjectOn("bridge")
 }

@@ -41,7 +41,7 @@ func TestReadmeLeadsFromRegistryToSwarmService(t *testing.T) {
 
 	r.types("--alias weft-swarm", e)
 	e.InitSwarm(t)
-	r.wantText(r.types("docker service create", e), welcomePage)
+	r.typesAndRetries("docker service create", e, welcomePage)
 	r.wantNoBlockLeft()
 
 	e.Must(t, "service", "rm", "hello")
