@@ -36,3 +36,7 @@ contents:
   - {src: "${FILES}/weft-plugin/rootfs/NOTICES.txt", dst: /usr/share/doc/weft/copyright, expand: true}
   - {src: "${FILES}/weft-plugin/docs", dst: /usr/share/doc/weft/docs, type: tree, expand: true}
   - {src: "${FILES}/weft-plugin/examples", dst: /usr/share/doc/weft/examples, type: tree, expand: true}
+  - {src: "${FILES}/weft-plugin/contrib", dst: /usr/share/doc/weft/contrib, type: tree, expand: true}
+  - {src: "${FILES}/weft-plugin/README.md", dst: /usr/share/doc/weft/README.md, expand: true}
+  - {src: "${FILES}/weft-plugin/CHANGELOG.md", dst: /usr/share/doc/weft/CHANGELOG.md, expand: true}
+  - {src: "${FILES}/weft-plugin/CONTRIBUTING.md", dst: /usr/share/doc/weft/CONTRIBUTING.md, expand: true}

@@ -136,6 +136,9 @@ notices=$dir/weft-plugin/rootfs/NOTICES.txt
 cmp -n "$(stat -c %s weft_*.notices.txt)" weft_*.notices.txt "$notices"
 cmp "$notices" "$dir/weft-plugin/NOTICES.txt"
 cmp "$notices" "$dir/root/usr/share/doc/weft/copyright"
+mkdir "$dir/whole-manual"
+"$top/hack/manual.sh" "$dir/whole-manual"
+diff -r --exclude=copyright "$dir/whole-manual" "$dir/root/usr/share/doc/weft" || bad "the .deb has another manual; see hack/nfpm.yaml"
 sum=$(sha256sum <"$notices" | cut -c-64)
 has "the .rpm" "$(rpm -qp --dump ./*.rpm)" "^/usr/share/doc/weft/copyright .* $sum " "^/usr/lib/weft/plugin/rootfs/NOTICES\.txt .* $sum "
 for line in '^--- github.com/coreos/go-iptables/NOTICE$' '^--- github.com/compose-spec/compose-go/v2/dotenv/LICENSE$' \

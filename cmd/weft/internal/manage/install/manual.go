@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
-// Manual is the place of a bundle's docs/, examples/ and share/ on a host. Files that a user has added or edited there
+// Manual is the place of a bundle's pages, examples and share/ on a host. Files that a user has added or edited there
 // always stay.
 type Manual struct {
 	Dir    string
@@ -95,12 +95,15 @@ func readManual(bundle string) (map[string][]byte, error) {
 		files[name], err = os.ReadFile(filepath.Join(bundle, name))
 		return err
 	}
-	dirs := []string{"docs", "examples"}
-	if exists(filepath.Join(bundle, "share")) { // The bundles of 1.1.0 and of the Dockerfile lack it.
-		dirs = append(dirs, "share")
+	parts := []string{"docs", "examples"}
+	// The bundle of 1.1.0 lacks these, and that of the Dockerfile lacks share.
+	for _, part := range []string{"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "contrib", "share"} {
+		if exists(filepath.Join(bundle, part)) {
+			parts = append(parts, part)
+		}
 	}
-	for _, dir := range dirs {
-		if err := fs.WalkDir(os.DirFS(bundle), dir, read); err != nil {
+	for _, part := range parts {
+		if err := fs.WalkDir(os.DirFS(bundle), part, read); err != nil {
 			return nil, err
 		}
 	}

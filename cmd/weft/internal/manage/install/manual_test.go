@@ -3,7 +3,10 @@ package install
 import (
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
@@ -67,6 +70,33 @@ func TestManualIsUpgradedAndRemovedWithoutFilesOfUser(t *testing.T) {
 	wantContent(t, m.Dir, "mine", usersFiles...)
 	if left, _ := os.ReadDir(m.Dir); len(left) != 1 {
 		t.Errorf("the uninstall left %v, want only examples", left)
+	}
+}
+
+// The real manual is packed, unpacked and installed. The tests in docs check the links' anchors.
+func TestInstalledManualHasNoDeadLinks(t *testing.T) {
+	dir := writeFiles(t, t.TempDir(), "plugin", "config.json", "rootfs/weft")
+	const packAndUnpack = `../../../../../hack/bundle.sh "$0" "$0/bundle.tar.gz" && tar -xzf "$0/bundle.tar.gz" -C "$0"`
+	if out, err := exec.CommandContext(t.Context(), "sh", "-c", packAndUnpack, dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	m := ManualOf(filepath.Join(dir, "bin/weft"))
+	if !installManual(t, m, filepath.Join(dir, "weft-plugin")) {
+		t.Fatal("the bundle has no manual")
+	}
+	link := regexp.MustCompile(`\]\(([^)#\s]+)`)
+	for _, page := range m.readManifest() {
+		if filepath.Ext(page.name) != ".md" {
+			continue
+		}
+		text, err := os.ReadFile(filepath.Join(m.Dir, page.name))
+		must(t, err)
+		for _, match := range link.FindAllStringSubmatch(string(text), -1) {
+			target := match[1]
+			if !strings.Contains(target, "://") && !exists(filepath.Join(m.Dir, filepath.Dir(page.name), target)) {
+				t.Errorf("%s links to %s, which is not installed; see hack/manual.sh", page.name, target)
+			}
+		}
 	}
 }
 
