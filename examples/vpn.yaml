@@ -34,9 +34,11 @@ services:
         iptables -t raw -A PREROUTING -j CT --zone 1
         ip link add wg0 type wireguard || wireguard-go wg0
         # The DNS line of wg0.conf is ignored: set dns: of the others instead.
-        grep -Ev '^(Address|DNS|MTU|Table|PreUp|PreDown|Post)' /wg0.conf >/tmp/wg0.conf
+        grep -Ev '^(Address|DNS|MTU|Table|PreUp|PreDown|Post)' /wg0.conf \
+          >/tmp/wg0.conf
         wg setconf wg0 /tmp/wg0.conf
-        ip addr add $$(sed -n 's/^Address *= *\([0-9.]*\).*/\1/p' /wg0.conf) dev wg0
+        address=$$(sed -n 's/^Address *= *\([0-9.]*\).*/\1/p' /wg0.conf)
+        ip addr add $$address dev wg0
         ip link set wg0 up
         # The packets of other containers take the tunnel.
         ip route add default dev wg0 table 100
