@@ -19,8 +19,8 @@ const twoHostsImages = `mkdir -p image/bin; cd image; cp /bin/busybox bin
 	{ seq 5000; echo '` + welcomePage + `'; } >index.html
 	printf '%s\n' '#!/bin/busybox sh' 'exec busybox nc -ll -p ${3#:} -e busybox nc ${5%:*} ${5#*:}' >bin/caddy
 	chmod +x bin/caddy
-	tar -c . | docker import --change 'STOPSIGNAL KILL' - caddy
-	tar -c . | docker import --change 'STOPSIGNAL KILL' --change 'CMD ["busybox","httpd","-f"]' - nginx`
+	tar -c . | docker import - caddy
+	tar -c . | docker import --change 'CMD ["busybox","httpd","-f"]' - nginx`
 
 // TestTwoHostsGuideCommandsWork follows the guide as a member of the group docker, with the engine's own Compose.
 func TestTwoHostsGuideCommandsWork(t *testing.T) {
@@ -71,6 +71,7 @@ func newTwoHostsReader(t *testing.T, all harness.Members) *twoHostsReader {
 	for _, e := range all {
 		e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
 		e.InstallPlugin(t)
+		e.Allow(" -I FORWARD ", 0, harness.HookMoves, "the engine inserts the rules of docker_gwbridge for the first container")
 		runScript(t, e, twoHostsImages)
 		if harness.Suite.Version.Major < 29 {
 			runScript(t, e, "cp "+harness.Suite.Weft+" weft; "+grantSocket)
