@@ -97,25 +97,26 @@ type traefikLab struct {
 	projects map[string]composeProject
 }
 
-// importTraefik makes an image of Traefik and of the loader that a position-independent build needs.
-func importTraefik(t *testing.T, e *harness.Engine) {
+// programArchive returns an archive for docker import. It has the program of hack/NAME.sh as /NAME, and the loader that
+// a position-independent build needs.
+func programArchive(t *testing.T, name string) string {
 	t.Helper()
-	run := func(name string, args ...string) string {
+	run := func(command string, args ...string) string {
 		t.Helper()
-		out, err := harness.Output(exec.Command(name, args...))
+		out, err := harness.Output(exec.Command(command, args...))
 		if err != nil {
 			t.Fatal(err)
 		}
 		return strings.TrimSpace(out)
 	}
-	program := run("../hack/traefik.sh")
+	program := run("../hack/" + name + ".sh")
 	binary, err := elf.Open(program)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = binary.Close() }()
-	archive := filepath.Join(t.TempDir(), "traefik.tar")
-	run("tar", "-chf", archive, "--transform", "s,.*,traefik,", program)
+	archive := filepath.Join(t.TempDir(), name+".tar")
+	run("tar", "-chf", archive, "--transform", "s,.*,"+name+",", program)
 	if section := binary.Section(".interp"); section != nil {
 		loader, err := section.Data()
 		if err != nil {
@@ -123,14 +124,14 @@ func importTraefik(t *testing.T, e *harness.Engine) {
 		}
 		run("tar", "-rhf", archive, strings.TrimRight(string(loader), "\x00"))
 	}
-	e.Must(t, "import", archive, "traefik:test")
+	return archive
 }
 
 func newTraefikLab(t *testing.T) traefikLab {
 	t.Helper()
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
-	importTraefik(t, e)
+	e.Must(t, "import", programArchive(t, "traefik"), "traefik:test")
 	e.Must(t, "network", "create", "proxy")
 	e.Must(t, "network", "create", "-d", "macvlan", "-o", "parent=lan0",
 		"--subnet", "198.51.100.0/24", "--gateway", harness.Client4, "--ip-range", "198.51.100.192/27", "lan")

@@ -40,6 +40,7 @@ download() {
 	[ "$tier" = test ] || "$(dirname "$0")/neutron.sh" >/dev/null
 	[ "$tier" = nightly ] || return 0
 	"$(dirname "$0")/traefik.sh" >/dev/null || echo "hack/deps.sh: no Traefik, which the e2e lanes of make nightly need" >&2
+	"$(dirname "$0")/caddy.sh" >/dev/null || echo "hack/deps.sh: no Caddy, which the e2e lanes of make nightly need" >&2
 	"$(dirname "$0")/postgres.sh" >/dev/null
 	local p
 	mkdir -p /var/cache/weft/debs

@@ -46,7 +46,7 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .github/prepare-runner.sh
-      - uses: mamba-org/setup-micromamba@v3 # for hack/traefik.sh
+      - uses: mamba-org/setup-micromamba@v3 # for hack/conda-forge.sh
         if: startsWith(matrix.lane, 'e2e-')
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
