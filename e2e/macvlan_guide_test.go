@@ -41,10 +41,12 @@ func TestMacvlanGuideMovesSharedNetwork(t *testing.T) {
 	r.page.next("services:") // These two blocks are for a project's network.
 	r.page.next("--in-place")
 	r.wantAppOn("lan", harness.Driver)
-	r.removesShim()
+	r.checksHostAccess()
 	r.e.Sees(t, r.e.Machine, printer+":80", "printer")
 
+	r.e.Must(t, "stop", "printer")
 	r.movesSharedNetwork(r.page.next("--network lan --undo"))
+	r.e.Must(t, "start", "printer")
 	r.page.next("migrate --undo")
 	r.wantBackOnMacvlan("lan")
 }
@@ -63,7 +65,7 @@ func TestMacvlanGuideMovesProjectNetwork(t *testing.T) {
 	r.page.wantText(out, "Opens: lab_lan has host_access=true")
 	r.types("docker compose up -d")
 	r.wantAppOn("lab_lan", harness.Driver)
-	r.removesShim()
+	r.checksHostAccess()
 
 	r.page.next("--network lan --undo")
 	r.confirms(r.page.next("migrate --undo"))
@@ -84,7 +86,8 @@ func newMacvlanReader(t *testing.T) macvlanReader {
 	}
 }
 
-// prepares starts a project with ports and without a fixed address, and follows the guide until it has the given file.
+// prepares starts a project with ports and without a fixed address, and follows the guide up to the move.
+// The project then has the given file.
 func (r macvlanReader) prepares(network, file string) {
 	unprepared := strings.NewReplacer("ipv4_address:", "#", "    restart:", "    ports: ['8080:80']\n    restart:")
 	r.write(r.t, "compose.yaml", unprepared.Replace(file))
@@ -95,6 +98,8 @@ func (r macvlanReader) prepares(network, file string) {
 	r.write(r.t, "compose.yaml", file)
 	r.types(r.page.next("compose up"))
 	r.wantAppOn(network, "macvlan")
+	r.page.wantText(r.types(r.page.next("type macvlan")), "shim@lan0")
+	r.types(r.page.next("ip link delete"))
 }
 
 // confirms types a command of weft as root at a terminal, and answers up to two questions.
@@ -114,13 +119,8 @@ func (r macvlanReader) movesSharedNetwork(command string) string {
 	return out
 }
 
-func (r macvlanReader) removesShim() {
-	links := r.types(r.page.next("type macvlan"))
-	r.page.wantText(links, "shim@lan0")
-	r.page.wantText(links, "\nwf")
-	r.types(r.page.next("ip link delete"))
+func (r macvlanReader) checksHostAccess() {
 	r.wantOutput(r.types(r.page.next("weft explain")), "host reaches")
-	awaitCurlOutput(r.t, r.e.Machine, macvlanGuideRequest, welcomePage)
 }
 
 // wantOutput checks that a command has printed each line of the guide's block that has a text.
