@@ -20,7 +20,7 @@ const webAppImage = `mkdir -p image/bin image/cgi-bin; cd image
 	echo '<title>` + welcomePage + `</title>' >index.html
 	printf '%s\n' '#!/bin/sh' 'printf "Content-Type: text/plain\r\n\r\nclient=$HTTP_X_FORWARDED_FOR;"' >cgi-bin/client
 	chmod +x cgi-bin/client
-	tar -c . | docker import -c 'CMD ["httpd","-f"]' -c 'EXPOSE 80' -c 'STOPSIGNAL SIGKILL' - nginx`
+	tar -c . | docker import -c 'CMD trap exit TERM; httpd -f & wait' -c 'EXPOSE 80' - nginx`
 
 // guideProxy describes the image that the test builds around a real proxy.
 type guideProxy struct{ name, image, entrypoint string }
