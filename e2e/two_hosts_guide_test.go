@@ -13,13 +13,9 @@ import (
 
 const twoHostsGuide = "../docs/guides/two-hosts.md"
 
-// twoHostsImages builds the guide's images, because no registry is reachable. busybox stands in for nginx, with a page
-// that fills many packets. In place of Caddy, it relays each connection to the name after --to.
-const twoHostsImages = `mkdir -p image/bin; cd image; cp /bin/busybox bin
+// largePageImage builds a stand-in for nginx, because no registry is reachable. Its page fills many packets.
+const largePageImage = `mkdir -p image/bin; cd image; cp /bin/busybox bin
 	{ seq 5000; echo '` + welcomePage + `'; } >index.html
-	printf '%s\n' '#!/bin/busybox sh' 'exec busybox nc -ll -p ${3#:} -e busybox nc ${5%:*} ${5#*:}' >bin/caddy
-	chmod +x bin/caddy
-	tar -c . | docker import - caddy
 	tar -c . | docker import --change 'CMD ["busybox","httpd","-f"]' - nginx`
 
 // TestTwoHostsGuideCommandsWork follows the guide as a member of the group docker, with the engine's own Compose.
@@ -67,12 +63,13 @@ func newTwoHostsReader(t *testing.T, all harness.Members) *twoHostsReader {
 		host1:      groupMember{composeProjectOn(t, all[0], "home"), t},
 		host2:      groupMember{composeProjectOn(t, all[1], "edge"), t},
 	}
+	runScript(t, all[0], largePageImage)
+	all[1].Must(t, "import", "--change", "ENV PATH=/", programArchive(t, "caddy"), "caddy")
 	grantSocket := strings.TrimPrefix(r.next("--docker-socket"), "sudo ")
 	for _, e := range all {
 		e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
 		e.InstallPlugin(t)
 		e.Allow(" -I FORWARD ", 0, harness.HookMoves, "the engine inserts the rules of docker_gwbridge for the first container")
-		runScript(t, e, twoHostsImages)
 		if harness.Suite.Version.Major < 29 {
 			runScript(t, e, "cp "+harness.Suite.Weft+" weft; "+grantSocket)
 		}
@@ -111,7 +108,7 @@ func (r *twoHostsReader) joinsAndStartsContainers() {
 func (r *twoHostsReader) awaitsSite() {
 	r.t.Helper()
 	list, curl, _ := strings.Cut(r.request, "\n")
-	args := append(strings.Fields(curl), "-sS", "--noproxy", "*", "--max-time", "10")
+	args := append(strings.Fields(curl), "-fsS", "--noproxy", "*", "--max-time", "10")
 	var page string
 	waittest.For(r.t, "the proxy serves the site", func() (err error) {
 		page, err = harness.Output(r.host2.e.InNet(args...))
