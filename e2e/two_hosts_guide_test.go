@@ -102,7 +102,7 @@ func (r *twoHostsReader) joinsAndStartsContainers() {
 	r.request = r.next("curl")
 	r.wantNoBlockLeft()
 	r.awaitsSite()
-	r.wantText(r.host2.types("sudo weft explain proxy site:80"), "proxy reaches site:80")
+	r.wantText(r.host2.types("sudo weft explain front site:80"), "front reaches site:80")
 }
 
 func (r *twoHostsReader) awaitsSite() {
@@ -117,6 +117,6 @@ func (r *twoHostsReader) awaitsSite() {
 	r.wantText(page, welcomePage)
 	addresses := strings.NewReplacer(
 		"10.168.128.2", r.host1.e.Address(r.t, "site", "blue"),
-		"10.168.140.1", r.host2.e.Address(r.t, "proxy", "blue"))
+		"10.168.140.1", r.host2.e.Address(r.t, "front", "blue"))
 	r.wantText(stableWords(r.host2.types(list)), addresses.Replace(r.output("ADDRESS")))
 }

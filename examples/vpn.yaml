@@ -33,7 +33,7 @@ services:
         # Forget the connections that began before these rules.
         iptables -t raw -A PREROUTING -j CT --zone 1
         ip link add wg0 type wireguard || wireguard-go wg0
-        # The DNS line of wg0.conf is ignored: set dns: of the others instead.
+        # The DNS line of wg0.conf is ignored: the apps use a public server.
         grep -Ev '^(Address|DNS|MTU|Table|PreUp|PreDown|Post)' /wg0.conf \
           >/tmp/wg0.conf
         wg setconf wg0 /tmp/wg0.conf
