@@ -191,7 +191,7 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 	}
 	forSwarm := current["SCOPE"] == "global"
 	if !forSwarm && current[settings.EngineSource] == defaults[settings.EngineSource] { // In a swarm, doctor reports it.
-		p.printNote("\nOptional: with Docker's socket, weft knows containers by name, but whoever controls\n" +
+		p.printNote("\nOptional: with Docker's socket, weft knows all names of containers, but whoever controls\n" +
 			"the plugin then controls the host: " + weft + " install --docker-socket" + pluginFlag)
 	}
 	p.printPendingRestarts(facts.Managers)
