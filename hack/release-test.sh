@@ -82,7 +82,8 @@ has "weft-ipam --version" "$(./$ipam --version)" '^weft-ipam 1\.2\.0 \(commit [^
 has "weft-ipam's build" "$(go version -m $ipam)" 'CGO_ENABLED=0$'
 has "the checksums" "$(<SHA256SUMS)" " $ipam\$" " $ipam\.cdx\.json\$"
 listed=$(tar -tzf weft-plugin-1.2.0-amd64.tar.gz && dpkg-deb -c weft_1.2.0_amd64.deb && rpm -qlp weft-1.2.0-1.x86_64.rpm)
-! grep weft-ipam <<<"$listed" || bad "the bundle or a package has weft-ipam"
+outside_manual=$(grep -vE '/contrib/weft-ipam(/|/README\.md)?$' <<<"$listed")
+! grep weft-ipam <<<"$outside_manual" || bad "the bundle or a package has weft-ipam"
 linked=$(cd "$top" && go list -deps ./cmd/weft)
 ! grep -E '/weft/contrib/|gophercloud' <<<"$linked" || bad "the plugin links a part of weft-ipam"
 
