@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/release"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
 
@@ -32,7 +33,7 @@ func upgradeSwarmLeader(t *testing.T, commit string) {
 	one.InitSwarm(t)
 	two.JoinSwarm(t, one, "worker")
 	one.Must(t, "plugin", "rm", harness.PluginName) // The engine's prepared data root already has the plugin installed.
-	runCodeBlock(t, one, "../docs/install.md", "docker plugin create", packBundle(t, one, harness.Suite.Bundle, "1.1.0"))
+	runCodeBlock(t, one, "../docs/install.md", "docker plugin create", packBundle(t, one, harness.Suite.Bundle, release.Version))
 	one.WaitPlugin(t)
 	one.WeftNetwork(t, "net1")
 	one.Must(t, "network", "rm", "net1")

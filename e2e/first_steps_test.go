@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/release"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -102,7 +103,7 @@ func newPageReader(t *testing.T, page string) *pageReader {
 	t.Helper()
 	all := newReaderHosts(t, 2)
 	r := &pageReader{t: t, one: all[0], two: all[1], blocks: commandBlocks(t, page)}
-	bundle := packBundle(t, r.one, harness.Suite.Bundle, "1.1.0")
+	bundle := packBundle(t, r.one, harness.Suite.Bundle, release.Version)
 	for _, e := range all {
 		runScript(t, e, "ln "+bundle+" .")
 	}

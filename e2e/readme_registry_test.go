@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/kernel/netdev"
+	"github.com/weftnet/weft/internal/release"
 )
 
 // needsRegistry reports whether a block of the README installs a plugin from a registry, or uses the swarm's plugin.
@@ -19,7 +20,7 @@ func TestReadmeLeadsFromRegistryToSwarmService(t *testing.T) {
 	t.Parallel()
 	e := newReaderHosts(t, 1)[0]
 	registry := startRegistry(t, e.Machine, "127.0.0.1:5000")
-	pushPlugin(t, e, registry+"/weft:1.1.0", harness.Suite.Bundle)
+	pushPlugin(t, e, registry+"/weft:"+release.Version, harness.Suite.Bundle)
 	// A swarm pulls a task's image, unless that is given by its ID.
 	image := e.Must(t, "image", "inspect", "-f", "{{.ID}}", "nginx")
 	service := "--no-resolve-image --stop-signal KILL " + image

@@ -32,7 +32,7 @@ func TestRolloutScriptUpgradesAllSwarmNodes(t *testing.T) {
 	one.InitSwarm(t)
 	two.JoinSwarm(t, one, "worker")
 	pushPlugin(t, one, hub+"/weft:1.1.0", harness.Suite.Bundle)
-	pushPlugin(t, one, hub+"/weft:1.2.0", buildBundle(t, one, "1.2.0"))
+	pushPlugin(t, one, hub+"/weft:9.8.7", buildBundle(t, one, "9.8.7"))
 	ssh := ssh(t, all)
 	again := "it has " + hub + "/weft:1.1.0 again; stopped here"
 
@@ -44,10 +44,10 @@ func TestRolloutScriptUpgradesAllSwarmNodes(t *testing.T) {
 		{args: "weft:1.1.0 HISTORY=1h", want: "installed " + hub + "/weft:1.1.0"},
 		{args: "weft:1.1.0 HISTORY=1h", want: "has " + hub + "/weft:1.1.0"},
 		{args: "weft:9.9.9", fail: "host1: no upgrade to " + hub + "/weft:9.9.9; " + again},
-		{args: "weft:1.2.0 HISTORY=2h NOSUCH=1", fail: "host1: settings refused; " + again},
-		{args: "weft:1.2.0 HISTORY=2h GOSSIP_PORT=none", fail: "host1: " + hub + "/weft:1.2.0 does not work; " + again},
+		{args: "weft:9.8.7 HISTORY=2h NOSUCH=1", fail: "host1: settings refused; " + again},
+		{args: "weft:9.8.7 HISTORY=2h GOSSIP_PORT=none", fail: "host1: " + hub + "/weft:9.8.7 does not work; " + again},
 		{args: "weft:1.1.0 HISTORY=1h", want: "has " + hub + "/weft:1.1.0"}, // the failed rollouts above have changed nothing
-		{args: "weft:1.2.0 HISTORY=2h", want: "changed from " + hub + "/weft:1.1.0 to " + hub + "/weft:1.2.0"},
+		{args: "weft:9.8.7 HISTORY=2h", want: "changed from " + hub + "/weft:1.1.0 to " + hub + "/weft:9.8.7"},
 	} {
 		c := exec.Command("../contrib/rollout.sh", strings.Fields(hub+"/"+x.args)...)
 		c.Env = append(harness.HostEnv(), "PATH="+ssh+":"+os.Getenv("PATH"), "DOCKER_CONFIG="+one.Dir, "DOCKER_CONTEXT=", "DOCKER_HOST=unix://"+one.Socket())
@@ -76,7 +76,7 @@ func TestRolloutScriptUpgradesAllSwarmNodes(t *testing.T) {
 	for _, e := range all {
 		s, err := e.Status()
 		env := e.Must(t, "plugin", "inspect", "-f", "{{.Settings.Env}}", harness.PluginName)
-		if err != nil || s.Version != "1.2.0" || !strings.Contains(env, "HISTORY=2h") {
+		if err != nil || s.Version != "9.8.7" || !strings.Contains(env, "HISTORY=2h") {
 			t.Errorf("%s has weft %s with %s: %v", e.Name, s.Version, env, err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/release"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -30,7 +31,7 @@ func TestSwarmNodesInstallAndDoctorFindsTheirFaults(t *testing.T) {
 		e.Plugin = "weft-swarm"
 	}
 	s := manualSwarm{leader: all[0], worker: all[1]}
-	s.image = startRegistry(t, s.worker.Machine, "127.0.0.1:5000") + "/weft:1.1.0"
+	s.image = startRegistry(t, s.worker.Machine, "127.0.0.1:5000") + "/weft:" + release.Version
 	step := func(name string, test func(*testing.T)) {
 		if !t.Run(name, test) {
 			t.FailNow()
@@ -89,7 +90,7 @@ func (s manualSwarm) installFromBundle(t *testing.T) {
 func (s manualSwarm) installFromRegistry(t *testing.T) {
 	t.Helper()
 	pushPlugin(t, s.worker, s.image, harness.Suite.Bundle)
-	local := strings.NewReplacer("REGISTRY/weft:1.1.0", s.image, "/var/run/docker.sock", s.worker.Socket())
+	local := strings.NewReplacer("REGISTRY/weft:"+release.Version, s.image, "/var/run/docker.sock", s.worker.Socket())
 	runScript(t, s.worker, local.Replace(harness.CodeBlock(t, "../docs/swarm.md", "docker plugin install")))
 	s.worker.WaitPlugin(t)
 }

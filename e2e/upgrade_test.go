@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/release"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
@@ -37,10 +38,10 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 	hub := startRegistry(t, e.Machine, "127.0.0.1:5000")
 	harness.NeedPlugin(t)
 	e.Must(t, "plugin", "rm", harness.PluginName) // The prepared data root comes with the plugin.
-	current := buildBundle(t, e, "1.1.0")
+	current := buildBundle(t, e, release.Version)
 	pushPlugin(t, e, hub+"/weft:1.0.0", earlier)
-	pushPlugin(t, e, hub+"/weft:1.1.0", current)
-	file := packBundle(t, e, current, "1.1.0")
+	pushPlugin(t, e, hub+"/weft:"+release.Version, current)
+	file := packBundle(t, e, current, release.Version)
 	begin := time.Now()
 	typeCommands(t, e, "../docs/install.md", "docker plugin install", hub, "1.0.0")
 	e.WaitPlugin(t)
@@ -61,7 +62,7 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 		to, version string
 		do          func()
 	}
-	pull := func() { typeCommands(t, e, "../docs/upgrade.md", "docker plugin upgrade", hub, "1.1.0") }
+	pull := func() { typeCommands(t, e, "../docs/upgrade.md", "docker plugin upgrade", hub, release.Version) }
 	pullEarlier := func() {
 		commands := dockerCommands(t, "../docs/upgrade.md", "docker plugin upgrade", hub, "1.0.0")
 		if commit == releasetest.OldestInCluster {
@@ -74,13 +75,13 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 	}
 	unpack := func() { runCodeBlock(t, e, "../docs/upgrade.md", "weft install", file) }
 	changes := []change{
-		{"1.1.0 in a registry", "1.1.0", pull},
-		{"1.0.0 in a registry", first, pullEarlier},
-		{"1.1.0 in a bundle", "1.1.0", unpack},
-		{"a bundle that does not serve", "1.1.0", func() { failsToUpgrade(t, e, `"serve",`, `"serve", "--gossip-port=none",`, "none") }},
+		{"this version in a registry", release.Version, pull},
+		{"the earlier one in a registry", first, pullEarlier},
+		{"this version in a bundle", release.Version, unpack},
+		{"a bundle that does not serve", release.Version, func() { failsToUpgrade(t, e, `"serve",`, `"serve", "--gossip-port=none",`, "none") }},
 	}
 	if harness.Nightly(t.Name() + ": back by a bundle, and a bundle that does not start") {
-		changes = append(changes, change{"1.0.0 in a bundle", first, func() {
+		changes = append(changes, change{"the earlier one in a bundle", first, func() {
 			if commit == releasetest.OldestInCluster {
 				disableAndDeleteLANChains(t, e)
 			}
@@ -88,7 +89,7 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 				t.Fatal(err)
 			}
 		}}, change{"a bundle that does not start", first, func() { failsToUpgrade(t, e, `"/weft"`, `"/missing"`, "/missing") }},
-			change{"1.1.0 in a bundle again", "1.1.0", unpack})
+			change{"this version in a bundle again", release.Version, unpack})
 	}
 	allowRouteMoves(e, len(changes))
 	for _, c := range changes {

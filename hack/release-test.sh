@@ -32,18 +32,18 @@ export DEB_SRC="deb-src [trusted=yes] file:$dir/mirror ./"
 
 mkdir -p "$dir/out/1.1.0" # an earlier release
 printf '\n\n' | minisign -G -W -p "$dir/key.pub" -s "$dir/key" >/dev/null
-mkdir "$dir/1.2.0" && touch "$dir/1.2.0/mine"
-! VERSION=1.2.0 hack/release.sh "$dir" 2>"$dir/log" || bad "a release in a directory with other files"
+mkdir "$dir/9.8.7" && touch "$dir/9.8.7/mine"
+! VERSION=9.8.7 hack/release.sh "$dir" 2>"$dir/log" || bad "a release in a directory with other files"
 has "the refusal" "$(<"$dir/log")" 'name an empty directory$'
-[ -e "$dir/1.2.0/mine" ] || bad "a release deleted other files"
-VERSION=v1.2.0 ARCHES=amd64 SIGN_KEY=$dir/key hack/release.sh "$dir/out" >"$dir/log" 2>&1 || { cat "$dir/log" >&2; bad "no release"; }
+[ -e "$dir/9.8.7/mine" ] || bad "a release deleted other files"
+VERSION=v9.8.7 ARCHES=amd64 SIGN_KEY=$dir/key hack/release.sh "$dir/out" >"$dir/log" 2>&1 || { cat "$dir/log" >&2; bad "no release"; }
 [ -d "$dir/out/1.1.0" ] || bad "the earlier release is gone"
-cd "$dir/out/1.2.0"
+cd "$dir/out/9.8.7"
 
 # The commands of docs/install.md.
 minisign -Vm SHA256SUMS -p "$dir/key.pub"
 sha256sum --check --quiet --ignore-missing SHA256SUMS
-for file in weft_1.2.0_amd64.deb weft-plugin-1.2.0-amd64.tar.gz; do
+for file in weft_9.8.7_amd64.deb weft-plugin-9.8.7-amd64.tar.gz; do
 	echo >>$file
 	! sha256sum --check --status SHA256SUMS || bad "a changed $file has the right sum"
 	truncate -s -1 $file
@@ -55,33 +55,33 @@ files=('/usr/lib/weft/plugin/config\.json$' '/usr/lib/weft/plugin/rootfs/weft$'
 	'/usr/bin/weft$' '/usr/share/man/man8/weft\.8\.gz$' '/usr/share/man/man8/weft-status\.8\.gz$' '/usr/lib/systemd/system/weft\.service$'
 	'/usr/share/bash-completion/completions/weft$' '/usr/share/zsh/(vendor-completions|site-functions)/_weft$' '/usr/share/fish/vendor_completions.d/weft\.fish$' '/etc/default/weft$' '/usr/share/doc/weft/docs/firewall\.md$'
 	'/usr/share/doc/weft/docs/lan\.svg$' '/usr/share/doc/weft/docs/design/firewall\.md$' '/usr/share/doc/weft/docs/guides/backup\.md$' '/usr/share/doc/weft/examples/lan\.yaml$')
-has "the .deb" "$(dpkg-deb -c weft_1.2.0_amd64.deb)" "${files[@]}" '^-rwxr-xr-x root/root .*/usr/bin/weft$' '^-rw------- root/root .*/etc/default/weft$'
-has "the .deb's description" "$(dpkg-deb -f weft_1.2.0_amd64.deb)" '^Package: weft$' '^Version: 1\.2\.0$' '^Architecture: amd64$'
-has "the .rpm" "$(rpm -qlp weft-1.2.0-1.x86_64.rpm)" "${files[@]}"
-has "the .rpm's settings" "$(rpm -qcp weft-1.2.0-1.x86_64.rpm)" '^/etc/default/weft$'
-has "the SBOM" "$(<weft_1.2.0_linux_amd64.cdx.json)" '"bomFormat": "CycloneDX"' 'pkg:golang/go.etcd.io/bbolt@'
+has "the .deb" "$(dpkg-deb -c weft_9.8.7_amd64.deb)" "${files[@]}" '^-rwxr-xr-x root/root .*/usr/bin/weft$' '^-rw------- root/root .*/etc/default/weft$'
+has "the .deb's description" "$(dpkg-deb -f weft_9.8.7_amd64.deb)" '^Package: weft$' '^Version: 9\.8\.7$' '^Architecture: amd64$'
+has "the .rpm" "$(rpm -qlp weft-9.8.7-1.x86_64.rpm)" "${files[@]}"
+has "the .rpm's settings" "$(rpm -qcp weft-9.8.7-1.x86_64.rpm)" '^/etc/default/weft$'
+has "the SBOM" "$(<weft_9.8.7_linux_amd64.cdx.json)" '"bomFormat": "CycloneDX"' 'pkg:golang/go.etcd.io/bbolt@'
 
-has "the bundle" "$(tar -tvzf weft-plugin-1.2.0-amd64.tar.gz)" ' weft-plugin/LICENSE$' '^-rwxr-xr-x 0/0 .* weft-plugin/rootfs/weft$' \
+has "the bundle" "$(tar -tvzf weft-plugin-9.8.7-amd64.tar.gz)" ' weft-plugin/LICENSE$' '^-rwxr-xr-x 0/0 .* weft-plugin/rootfs/weft$' \
 	' weft-plugin/rootfs/usr/sbin/iptables-nft -> xtables-nft-multi$'
-tar -xzf weft-plugin-1.2.0-amd64.tar.gz -C "$dir"
+tar -xzf weft-plugin-9.8.7-amd64.tar.gz -C "$dir"
 in_source=$("$top/hack/version.sh")
-sed "s/weft $in_source:/weft 1.2.0:/" "$top/plugin.json" | cmp - "$dir/weft-plugin/config.json"
-cmp "$dir/weft-plugin/weft" weft_1.2.0_linux_amd64
+sed "s/weft $in_source:/weft 9.8.7:/" "$top/plugin.json" | cmp - "$dir/weft-plugin/config.json"
+cmp "$dir/weft-plugin/weft" weft_9.8.7_linux_amd64
 for part in docs examples; do
 	diff -r --exclude='*.go' "$top/$part" "$dir/weft-plugin/$part" || bad "the bundle has other $part; see hack/manual.sh"
 done
 
-has "the checksums" "$(<SHA256SUMS)" ' weft-1\.2\.0-debian-sources\.tar$'
-tar -xf weft-1.2.0-debian-sources.tar -C "$dir"
+has "the checksums" "$(<SHA256SUMS)" ' weft-9\.8\.7-debian-sources\.tar$'
+tar -xf weft-9.8.7-debian-sources.tar -C "$dir"
 diff -r --no-dereference --exclude=Sources --exclude='*+later.*' "$dir/mirror" "$dir/debian-sources" ||
 	bad "the sources are not those of the plugin's packages"
 
 # weft-ipam is a file of its own, and no Docker host gets any of it.
-ipam=weft-ipam_1.2.0_linux_amd64
-has "weft-ipam --version" "$(./$ipam --version)" '^weft-ipam 1\.2\.0 \(commit [^ ]+\)$'
+ipam=weft-ipam_9.8.7_linux_amd64
+has "weft-ipam --version" "$(./$ipam --version)" '^weft-ipam 9\.8\.7 \(commit [^ ]+\)$'
 has "weft-ipam's build" "$(go version -m $ipam)" 'CGO_ENABLED=0$'
 has "the checksums" "$(<SHA256SUMS)" " $ipam\$" " $ipam\.cdx\.json\$"
-listed=$(tar -tzf weft-plugin-1.2.0-amd64.tar.gz && dpkg-deb -c weft_1.2.0_amd64.deb && rpm -qlp weft-1.2.0-1.x86_64.rpm)
+listed=$(tar -tzf weft-plugin-9.8.7-amd64.tar.gz && dpkg-deb -c weft_9.8.7_amd64.deb && rpm -qlp weft-9.8.7-1.x86_64.rpm)
 outside_manual=$(grep -vE '/contrib/weft-ipam(/|/README\.md)?$' <<<"$listed")
 ! grep weft-ipam <<<"$outside_manual" || bad "the bundle or a package has weft-ipam"
 linked=$(cd "$top" && go list -deps ./cmd/weft)
@@ -113,9 +113,9 @@ git -C "$dir/clone" update-ref refs/tags/v99.0.0 HEAD
 ! VERSION=99.0.0 REGISTRY= "$dir/clone/hack/release.sh" "$dir/tagged" 2>"$dir/log" || bad "a release of a tag that the source contradicts"
 has "the refusal" "$(<"$dir/log")" "^tag v99\.0\.0: the source says $in_source;"
 
-dpkg-deb -x weft_1.2.0_amd64.deb "$dir/root"
+dpkg-deb -x weft_9.8.7_amd64.deb "$dir/root"
 diff -r --no-dereference "$dir/weft-plugin" "$dir/root/usr/lib/weft/plugin" || bad "the .deb has another bundle"
-has "weft version" "$("$dir/root/usr/bin/weft" version)" '^weft 1\.2\.0 '
+has "weft version" "$("$dir/root/usr/bin/weft" version)" '^weft 9\.8\.7 '
 has "the man page" "$(zcat "$dir/root/usr/share/man/man8/weft-status.8.gz")" '\.TH "WEFT-STATUS" "8"'
 has "the completion" "$("$dir/root/usr/bin/weft" __complete stat 2>/dev/null)" '^status'
 sed -i "s,=/usr/bin/,=$dir/root/usr/bin/," "$dir/root/usr/lib/systemd/system/weft.service"
@@ -174,7 +174,7 @@ refuses '^example.invalid/unlicensed: no license' env -C "$dir/unlicensed" "$top
 # each with a first network of a real engine.
 "$top/hack/systemd.sh" .. bash -e <<'EOF' >"$dir/service" 2>&1 || bad "the service: $(<"$dir/service")"
 trap '[ $? = 0 ] || { echo "failed: $BASH_COMMAND"; journalctl -u weft -u engine -u installed --no-pager; }' EXIT
-package=/run/dir/1.2.0/weft_1.2.0_amd64.deb
+package=/run/dir/9.8.7/weft_9.8.7_amd64.deb
 cd /
 ip link set lo up
 export DOCKER_HOST=unix:///run/engine.sock
@@ -204,7 +204,7 @@ rm /usr/local/bin/weft
 [ "$(systemctl is-enabled weft)" = disabled ] # Docker may have the plugin
 systemctl enable --now weft
 for _ in $(seq 50); do weft status | grep serving && break || sleep 0.1; done
-weft status --json | grep '"version": "1.2.0"'
+weft status --json | grep '"version": "9.8.7"'
 first_network weft
 process=$(systemctl show -P MainPID weft)
 dpkg -i $package # an upgrade restarts it
