@@ -120,6 +120,36 @@ func TestNetworkUpdateStaysClosedAfterKillAtEveryStep(t *testing.T) {
 	h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8090", "web")
 }
 
+func TestResumedNetworkUpdateRestoresOnlyWhatWasNotRemoved(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "several updates")
+	e := harness.NewMembers(t, 1)[0]
+	e.InstallPlugin(t, "SECRET="+harness.Secret, "UNDERLAY=lan0")
+	h := sharedHost{composeProjectOn(t, e, "shop")}
+	e.WaitPlugin(t)
+	h.weft(t, "network create blue --overlay --subnet 10.44.0.0/24 -o dns=false")
+	e.Run(t, "app", "--network", "blue")
+	const hostAddress, reserved = "10.44.0.250", "10.44.0.77"
+	h.weft(t, "expose blue "+hostAddress)
+	h.weft(t, "address reserve later "+reserved)
+
+	const beforeImport, afterImport = 3, 4
+	h.killedAfter(t, beforeImport).weft(t, "network update blue -y -o rate_in=20mbit", "killed")
+	h.weft(t, "network update blue -y", "is updated")
+	h.weft(t, "status --json", hostAddress, reserved)
+
+	h.killedAfter(t, afterImport).weft(t, "network update blue -y -o rate_in=30mbit", "killed")
+	h.weft(t, "expose blue --remove")
+	h.weft(t, "address forget later")
+	h.weft(t, "network update blue -y", "is updated")
+	status := h.weft(t, "status --json")
+	for _, address := range []string{hostAddress, reserved} {
+		if strings.Contains(status, address) {
+			t.Errorf("%s has returned", address)
+		}
+	}
+}
+
 func TestNetworkUpdateStaysClosedAfterPowerCutAtEveryStep(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "a boot for each step")

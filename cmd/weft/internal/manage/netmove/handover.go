@@ -54,6 +54,10 @@ func (p *Plan) saveState(ctx context.Context) error {
 	if x == nil {
 		return err
 	}
+	if id != "" && id == p.move.Imported {
+		p.move.Handover.HostAddrs = nil
+		p.move.Handover.Reservations = nil
+	}
 	if id == p.move.From.ID {
 		p.move.Handover = &x.State
 	} else {
@@ -112,7 +116,12 @@ func (p *Plan) restoreState(ctx context.Context, forward bool) error {
 	if forward && p.move.Changes.hasAny("antispoof") {
 		state.Unchecked = false
 	}
-	return admin.Post(ctx, p.options.Socket, admin.PathImport, handover.ImportRequest{Network: id, State: state}, new(struct{}))
+	req := handover.ImportRequest{Network: id, State: state}
+	if err := admin.Post(ctx, p.options.Socket, admin.PathImport, req, new(struct{})); err != nil {
+		return err
+	}
+	p.move.Imported = id
+	return safefile.WriteJSON(p.journalPath(), p.move)
 }
 
 // publishSteps returns the steps that open the ports of `weft publish` again which the plugin could not save.

@@ -31,6 +31,8 @@ type journal struct {
 	// Handover is set for an update. The policy and antispoof are in the options of From and To as well.
 	Handover     *handover.State     `json:",omitempty"`
 	UnsavedPorts map[string][]string `json:",omitempty"` // by the IDs of the members' endpoints
+	// Imported is the ID of the last network that has got all of Handover. What it lacks later, the user has removed.
+	Imported string `json:",omitempty"`
 }
 
 func (j journal) leavesWeft() bool { return j.To.compared().BuiltIn() }
