@@ -170,6 +170,7 @@ func (d *Driver) deleteNetwork(ctx context.Context, id string) error {
 	if n == nil {
 		return d.dropUnclaimedLocked(ctx, record.BridgeName(id), record.OwnLink(id), record.DummyName(id))
 	}
+	defer d.retryFailedRepair()
 	return d.finishNetworkLocked(ctx, n)
 }
 

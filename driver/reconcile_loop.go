@@ -73,6 +73,16 @@ func (d *Driver) Run(ctx context.Context) error {
 	}
 }
 
+// retryFailedRepair wakes Run if the last repair has failed, so that the status does not go on reporting a cause that
+// the user has just removed.
+func (d *Driver) retryFailedRepair() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.drift.Error != "" {
+		supervise.Wake(d.reconcileDue)
+	}
+}
+
 // pause returns the time until the next reconciliation.
 func (d *Driver) pause() time.Duration {
 	d.mu.Lock()

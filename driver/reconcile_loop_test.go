@@ -101,3 +101,21 @@ func TestBootLogsOneLineForAllSetElements(t *testing.T) {
 		t.Errorf("%d lines, want one with a count: %q", len(lines), lines)
 	}
 }
+
+func TestRemovingNetworkEndsItsRepairErrorAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newMemoryRig(t, func(*Config) {})
+		r.kernel.foreign["br0"] = true
+		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"bridge":"br0"}`))
+		delete(r.kernel.foreign, "br0")
+		if _, err := r.d.Reconcile(t.Context()); err == nil {
+			t.Fatal("the missing bridge is not reported")
+		}
+		runInBubble(t.Context(), r.d)
+		r.must("DeleteNetwork", `{"NetworkID":"`+net1+`"}`)
+		synctest.Wait()
+		if s, err := r.d.Status(t.Context()); err != nil || s.Drift.Error != "" {
+			t.Errorf("the status says %q, %v", s.Drift.Error, err)
+		}
+	})
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 const (
@@ -250,6 +251,10 @@ func TestBackupGuideHasRemediesForAnotherCardName(t *testing.T) {
 		e.WaitPlugin(t)
 	} else {
 		runScript(t, e, "docker network rm lan; weft network create lan --lan -o parent=enp1s0; weft address static "+staticRange)
+		waittest.For(t, "the status has no error", func() error {
+			_, err := e.Weft(t, "status")
+			return err
+		})
 	}
 	b.checkReturned(t, e)
 }
