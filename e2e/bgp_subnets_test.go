@@ -377,7 +377,7 @@ func birdImage(t *testing.T, e *harness.Engine, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e.Must(t, "import", strings.TrimSpace(base), "debian:bookworm-slim")
+	e.Must(t, "import", harness.WrapInGzip(t, strings.TrimSpace(base)), "debian:bookworm-slim")
 	if err := e.Compose(filepath.Join(dir, "compose.yaml"), "example", "build"); err != nil {
 		t.Fatal(err)
 	}

@@ -59,7 +59,7 @@ func TestMakeWorksWithoutAptAndWithReadOnlyUsr(t *testing.T) {
 	h := newInstallHost(t, nil)
 	h.importTree(t, "busybox", "busybox")
 	if harness.Nightly(t.Name() + ": a whole Debian as the base image") {
-		h.Must(t, "import", commandOutput(t, "../hack/base-image.sh"), "debian:bookworm-slim")
+		h.Must(t, "import", harness.WrapInGzip(t, commandOutput(t, "../hack/base-image.sh")), "debian:bookworm-slim")
 	} else {
 		h.importTree(t, "apt", "debian:bookworm-slim")
 	}
@@ -88,7 +88,7 @@ func TestDockerfileBuildsWorkingPlugin(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "compiling weft in a container")
 	h := newInstallHost(t, nil)
-	h.Must(t, "import", commandOutput(t, "../hack/base-image.sh"), "debian:bookworm-slim")
+	h.Must(t, "import", harness.WrapInGzip(t, commandOutput(t, "../hack/base-image.sh")), "debian:bookworm-slim")
 	h.importTree(t, "golang", commandOutput(t, "grep", "-o", "golang:[^ ]*", "../Dockerfile"))
 	bundle := t.TempDir()
 	// Debian 12's client has BuildKit built in. Later ones need buildx.

@@ -124,7 +124,7 @@ func programArchive(t *testing.T, name string) string {
 		}
 		run("tar", "-rhf", archive, strings.TrimRight(string(loader), "\x00"))
 	}
-	return archive
+	return harness.WrapInGzip(t, archive)
 }
 
 func newTraefikLab(t *testing.T) traefikLab {

@@ -66,7 +66,7 @@ func (s sqlSession) ended() bool {
 func TestPostgreSQLConnectionsEndOnlyWhenNodeDies(t *testing.T) {
 	harness.OnlyNightly(t, "PostgreSQL on three nodes; before landing, see TestKeepaliveResetsIdleConnectionOnlyToLostTask")
 	t.Parallel()
-	archive := commandOutput(t, "../hack/postgres.sh")
+	archive := harness.WrapInGzip(t, commandOutput(t, "../hack/postgres.sh"))
 	s := newDrainingSwarm(t, newCurrentHosts(t))
 	worker, doomed := s.nodes[1], s.nodes[2]
 	doomed.Must(t, "rm", "-f", "client") // it could not be detached from the network later
