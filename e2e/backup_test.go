@@ -239,7 +239,7 @@ func TestBackupGuideHasRemediesForAnotherCardName(t *testing.T) {
 	b.old.LAN.Card = "enp1s0"
 	e := b.restore(t, os.Getenv("ENGINE"))
 	const missing = "parent lan0 does not exist"
-	e.Allow(missing, 1, 100, "each repair misses the card")
+	e.Allow(missing, 0, 100, "a periodic repair may come while the card is missing")
 	if report := runScript(t, e, "weft doctor || true"); !strings.Contains(report, missing) {
 		t.Errorf("no %q in:\n%s", missing, report)
 	}
