@@ -201,6 +201,9 @@ func TestNetworkUpdateAdviceChangesComposeNetwork(t *testing.T) {
 
 	out := h.weft(t, "network update shop -y -o mtu=1400", reserve, "repeat weft publish", "exit status 1")
 	lines, _, _ := strings.Cut(out, "# Afterwards")
+	if strings.Contains(lines, "# Replace shop below") { // Compose 1
+		lines = strings.Replace(lines, "  shop:\n", "  default:\n", 1)
+	}
 	h.write(t, "compose.yaml", services+lines+drivers)
 	if strings.Contains(out, "compose down") {
 		h.compose(t, "down")

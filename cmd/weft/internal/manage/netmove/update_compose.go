@@ -35,7 +35,14 @@ func (p *Plan) composeError(x *handover.Export, n status.Network) error {
 			added = append(added, subnet.String())
 		}
 	}
-	lines := []string{create.ComposeChanges(from.Labels["com.docker.compose.network"], options, changes.IPv6, added)}
+	networkKey := from.Labels["com.docker.compose.network"]
+	version := from.Labels["com.docker.compose.version"]
+	var lines []string
+	if networkKey == from.Name && strings.HasPrefix(version, "1.") {
+		// If the file sets name:, Compose 1 records that and not the key. Options below a wrong key have no effect.
+		lines = append(lines, fmt.Sprintf("# Replace %s below with the key of the network that has name: %[1]s.", from.Name))
+	}
+	lines = append(lines, create.ComposeChanges(networkKey, options, changes.IPv6, added))
 	for _, command := range p.restoreCommands() {
 		lines = append(lines, "# Afterwards, repeat: "+command)
 	}
@@ -47,7 +54,7 @@ func (p *Plan) composeError(x *handover.Export, n status.Network) error {
 	}
 	return ComposeError{
 		fmt.Errorf("network %s belongs to the Compose project %s; merge the lines above into its file, %s",
-			from.Name, from.Labels[projectLabel], compose.RecreateAdvice(from.Labels["com.docker.compose.version"])),
+			from.Name, from.Labels[projectLabel], compose.RecreateAdvice(version)),
 		strings.Join(lines, "\n"),
 	}
 }

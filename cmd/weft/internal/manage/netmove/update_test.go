@@ -184,3 +184,21 @@ func TestComposeRefusalNamesWhatRecreationLoses(t *testing.T) {
 		}
 	}
 }
+
+func TestComposeRefusalAsksForNetworkKeyThatCompose1Omits(t *testing.T) {
+	for _, c := range []struct {
+		version, label string
+		asks           bool
+	}{
+		{"1.29.2", "shop", true},
+		{"1.29.2", "default", false},
+		{"2.26.1", "shop", false},
+	} {
+		p := updateOf(t, "", "", `"mtu":"1400"`)
+		p.move.From.Labels = map[string]string{"com.docker.compose.version": c.version, "com.docker.compose.network": c.label}
+		refusal, _ := errors.AsType[ComposeError](p.composeError(&handover.Export{}, status.Network{}))
+		if strings.HasPrefix(refusal.Lines, "# Replace shop below") != c.asks {
+			t.Errorf("%+v: got %s", c, refusal.Lines)
+		}
+	}
+}
