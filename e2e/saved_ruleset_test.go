@@ -20,6 +20,7 @@ func TestSavedRulesetLoadsAtBootAndStaleCopyIsReplaced(t *testing.T) {
 	nft := filepath.Join(iptablestest.Programs(t, iptablestest.Stable), "nft")
 	harness.NeedPlugin(t)
 	e := harness.NewEngine(t, nil)
+	e.Nft = nft // An older one crashes on the sets that this one loads.
 	e.InstallPlugin(t)
 	e.WeftNetwork(t, "net1")
 	e.WeftNetwork(t, "lan", lan4Args("-o", "mode=macvlan", "-o", "host_access=true", "-o", "probe=false")...)
@@ -43,15 +44,18 @@ func TestSavedRulesetLoadsAtBootAndStaleCopyIsReplaced(t *testing.T) {
 	wantCurrentRules := func(when string) {
 		t.Helper()
 		waittest.For(t, "the current rules "+when, func() error {
+			if port := stalePort.FindString(e.Net(t, nft, "list", "ruleset")); port != "" {
+				return fmt.Errorf("%s is still published", port)
+			}
+			if harness.Suite.Version.Major < 28 {
+				return nil // These engines have a conntrack rule in FORWARD. Once nft has loaded it, iptables cannot list the chain.
+			}
 			forward, err := harness.Output(e.InNet("iptables-nft", "-S", "FORWARD"))
 			if err != nil {
 				return err
 			}
 			if strings.Count(forward, "0x10000000 -m comment --comment weft -j ACCEPT") != 1 {
 				return fmt.Errorf("FORWARD:\n%s", forward)
-			}
-			if port := stalePort.FindString(e.Net(t, nft, "list", "ruleset")); port != "" {
-				return fmt.Errorf("%s is still published", port)
 			}
 			return nil
 		})

@@ -30,6 +30,9 @@ type Machine struct {
 	root string // the root file system; "" for that of the real machine
 	Init *exec.Cmd
 	hold io.Closer // Closing hold ends the machine's init process.
+
+	// Nft, if set, is the program that InNet runs for nft.
+	Nft string
 }
 
 // NewMachine starts a machine, which ends with the test.
@@ -201,7 +204,9 @@ func (m *Machine) Net(tb testing.TB, args ...string) string {
 // InNet returns a command that runs in m's network namespace, with the file system of the test process. Such a command
 // sees the real machine's Docker and weft, so weft commands that call a plugin must use Inside or Engine.AsUser.
 func (m *Machine) InNet(args ...string) *exec.Cmd {
-	if args[0] == "nft" && Suite.Version.Major >= 29 && Suite.Version.Root != "" {
+	if args[0] == "nft" && m.Nft != "" {
+		args = append([]string{m.Nft}, args[1:]...)
+	} else if args[0] == "nft" && Suite.Version.Major >= 29 && Suite.Version.Root != "" {
 		// An older nft crashes on the sets that the engine's nftables backend creates with the tree's.
 		args = append([]string{"chroot", Suite.Version.Root}, args...)
 	}
