@@ -67,7 +67,11 @@ func TestHostFromBackupYieldsNewAddressToItsOwner(t *testing.T) {
 	c.returnFromBackup(t, "db", addressAfter(c.servers[0].address))
 
 	c.downgradeFirst(t, releasetest.Last)
-	c.returnFromBackup(t, "cache", addressAfter(c.two.Address(t, "db", "blue")))
+	next := c.two.Address(t, "db", "blue")
+	if harness.Suite.Version.Major >= 29 { // The boot stops db. Only these engines let weft keep its address for it.
+		next = addressAfter(next)
+	}
+	c.returnFromBackup(t, "cache", next)
 }
 
 // returnFromBackup moves the second host's next address to the first. The second one then boots alone with its earlier

@@ -63,7 +63,10 @@ func repairSkippedOverride(u advisee) {
 		u.advice(why, "docker compose up -d")
 		u.repairsProject("project-names-lost")
 	}
-	u.types("compose -f compose.yaml up -d")
+	out, succeeded := u.shell("compose -f compose.yaml up -d")
+	if !succeeded && !strings.Contains(out, "needs to be recreated") { // Compose 1 refuses a network that differs.
+		u.t.Fatalf("compose up without the override: %s", out)
+	}
 	if u.e.Must(u.t, "network", "inspect", "-f", "{{.Driver}}", "shop_default") != "bridge" { // An old Compose keeps a network.
 		u.types("compose -f compose.yaml down && compose -f compose.yaml up -d")
 	}
