@@ -60,7 +60,7 @@ func followMissingPortLabel(u advisee) {
 
 func followRestoredFile(u advisee) {
 	u.types("cp compose.yaml committed && weft migrate --in-place && compose up -d")
-	u.types("cp committed compose.yaml && compose up -d")
+	u.appliesChangedNetwork("cp committed compose.yaml && compose up -d")
 	_, resolves := u.shell("weft explain app db:80") // An old Compose keeps the network.
 	remedy := u.projectFindings()["project-names-lost"]
 	if resolves == strings.Contains(remedy, "--force-recreate") {

@@ -74,7 +74,8 @@ func awaitIPv6Forwarding(t *testing.T, e *harness.Engine, want string) {
 
 func TestIPv6ForwardingEndsWithContainersAndYieldsToRouter(t *testing.T) {
 	t.Parallel()
-	h := newTransitHost(t, nil)
+	// With ip6tables, engines before 28 set the policy DROP at every start, and no host could be a router.
+	h := newTransitHost(t, map[string]any{"ip6tables": harness.Suite.Version.Major >= 28})
 	h.startWeb(t)
 	h.wantNoTransit(t, "with a container", "2")
 	weftSays(t, h.Engine, "status", "weft turned on ipv6 forwarding")

@@ -52,6 +52,14 @@ func (u advisee) repairsProject(code string) {
 	}
 }
 
+// appliesChangedNetwork runs a Compose command whose file differs from the existing network. Compose 1 refuses that.
+func (u advisee) appliesChangedNetwork(command string) {
+	u.t.Helper()
+	if out, succeeded := u.shell(command); !succeeded && !strings.Contains(out, "needs to be recreated") {
+		u.t.Fatalf("%s failed:\n%s", command, out)
+	}
+}
+
 func repairSkippedOverride(u advisee) {
 	out := u.types("weft migrate && compose up -d")
 	u.types("compose " + u.advice(out, "Give each such command all files:") + " run --rm backup")
@@ -63,10 +71,7 @@ func repairSkippedOverride(u advisee) {
 		u.advice(why, "docker compose up -d")
 		u.repairsProject("project-names-lost")
 	}
-	out, succeeded := u.shell("compose -f compose.yaml up -d")
-	if !succeeded && !strings.Contains(out, "needs to be recreated") { // Compose 1 refuses a network that differs.
-		u.t.Fatalf("compose up without the override: %s", out)
-	}
+	u.appliesChangedNetwork("compose -f compose.yaml up -d")
 	if u.e.Must(u.t, "network", "inspect", "-f", "{{.Driver}}", "shop_default") != "bridge" { // An old Compose keeps a network.
 		u.types("compose -f compose.yaml down && compose -f compose.yaml up -d")
 	}
