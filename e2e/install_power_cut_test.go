@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -113,11 +114,30 @@ func (h powerCutHost) sweep(t *testing.T, loss harness.Loss, check func(*testing
 			h.BootFrom(t, cut)
 			cut.Discard()
 			if !cut.Reported {
-				h.weft(t, args...)
+				h.repeat(t, args...)
 			}
 			check(t)
 		})
 	}
+}
+
+// repeat runs an interrupted command again. With Docker 20.10, it may first have to follow the command's advice.
+func (h powerCutHost) repeat(t *testing.T, args ...string) {
+	t.Helper()
+	out, err := h.AsUser(h.command(args...)...)
+	if err == nil {
+		return
+	}
+	advice := regexp.MustCompile("`sudo (ctr .*?)`").FindStringSubmatch(err.Error())
+	if advice == nil || harness.Suite.Version.Major > 20 {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	t.Log(err)
+	const address = "CONTAINERD_ADDRESS=/run/docker/containerd/containerd.sock" // AsUser does not see the host's /run.
+	if _, err := harness.Output(h.Inside("env", address, "sh", "-c", advice[1])); err != nil {
+		t.Fatal(err)
+	}
+	h.weft(t, args...)
 }
 
 // forEachLoss runs a nightly test with both kinds of loss.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -84,7 +85,24 @@ func (m *Managed) Disable(ctx context.Context) error {
 }
 
 // Enable starts the plugin. Its calls get the time limit that docker plugin enable gives them.
-func (m *Managed) Enable(ctx context.Context) error { return m.change(ctx, "enable?timeout=30", nil) }
+func (m *Managed) Enable(ctx context.Context) error {
+	err := m.change(ctx, "enable?timeout=30", nil)
+	if err != nil && strings.Contains(err.Error(), "containerd container: id already in use") {
+		return fmt.Errorf("%w; run `sudo %s`, and repeat this command", err, m.removeContainerCommand())
+	}
+	return err
+}
+
+// removeContainerCommand returns the command that removes the plugin's container from containerd, unless it runs. A
+// power cut can leave one beside a disabled plugin. Docker 20.10 then cannot enable the plugin, even after a reboot.
+func (m *Managed) removeContainerCommand() string {
+	const privateSocket = "/run/docker/containerd/containerd.sock" // It exists if Docker has started containerd itself.
+	program := "ctr"
+	if _, err := os.Stat(privateSocket); err == nil {
+		program += " -a " + privateSocket
+	}
+	return program + " -n plugins.moby containers rm " + m.ID
+}
 
 // Remove removes the plugin with its records and settings. It uses force, because the engine's own count of a plugin's
 // users is wrong after a restart of either.

@@ -139,6 +139,9 @@ func RunLocked(ctx context.Context, plugin *engine.Managed, dir string, works fu
 	// An upgrade that the engine reports as failed leaves the earlier files in place, so they are not installed again.
 	// On a full disk, a second upgrade would fail too.
 	if err := start(changes, tagEarlier, replaced); err != nil {
+		if err.Error() == failed.Error() {
+			return fmt.Errorf("bundle %s: %w; the earlier version fails too; see weft doctor", dir, failed)
+		}
 		return fmt.Errorf("bundle %s: %w; the earlier version fails too: %w; see weft doctor", dir, failed, err)
 	}
 	if err := deleteVersion(plugin.Dir); err != nil {
