@@ -16,9 +16,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
+	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 )
@@ -133,6 +135,21 @@ func (h downgradeHost) run(name, network string, pools []string) {
 	h.Must(h.t, "NetworkDriver.ProgramExternalConnectivity", fmt.Sprintf(`{%s,"Options":{%s}}`, e, n.endpoint))
 }
 
+// runInNamespace is run for tests that can take over a minute. After that time, an endpoint whose interface is still on
+// the host is stale. It returns the function that removes the container.
+func (h downgradeHost) runInNamespace(name, network string, pools []string) (remove func()) {
+	h.t.Helper()
+	h.run(name, network, pools)
+	link := record.PeerEnd(servetest.HexID(name + network))
+	container := netnstest.New(h.t)
+	h.host.Do(func() { container.Take(link, "eth0") })
+	return func() {
+		h.t.Helper()
+		h.host.Do(func() { container.Return("eth0", link) })
+		h.end(name, network, pools)
+	}
+}
+
 // end removes a container.
 func (h downgradeHost) end(name, network string, pools []string) {
 	h.t.Helper()
@@ -142,6 +159,9 @@ func (h downgradeHost) end(name, network string, pools []string) {
 		if e.ID == id {
 			addrs = e.Addrs
 		}
+	}
+	if len(addrs) < len(pools) {
+		h.t.Fatalf("%s on %s has the addresses %v, want %d", name, network, addrs, len(pools))
 	}
 	for _, method := range []string{"RevokeExternalConnectivity", "Leave", "DeleteEndpoint"} {
 		h.Must(h.t, "NetworkDriver."+method, fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, servetest.HexID(network), id))
@@ -221,9 +241,10 @@ func downgradeAndUpgrade(t *testing.T, commit string) {
 	dhcptest.Start(t, dhcptest.Dnsmasq, h.router, h.config)
 	h.serve(now)
 	pools := map[string][]string{}
+	removeContainer := map[string]func(){}
 	for _, name := range slices.Sorted(maps.Keys(used)) {
 		pools[name] = h.create(name, used[name])
-		h.run("web", name, pools[name])
+		removeContainer[name] = h.runInNamespace("web", name, pools[name])
 	}
 	policy := filepath.Join(h.dir, "policy")
 	if err := os.WriteFile(policy, []byte("policy=closed\nallow web -> db tcp 5432\n"), 0o600); err != nil {
@@ -242,8 +263,8 @@ func downgradeAndUpgrade(t *testing.T, commit string) {
 	h.serve(before)
 	same(t, "gone back", written, h.has())
 	for name := range used { // the earlier release can use the networks, too
-		h.end("web", name, pools[name])
-		h.run("mail", name, pools[name])
+		removeContainer[name]()
+		removeContainer[name] = h.runInNamespace("mail", name, pools[name])
 	}
 	written = h.has()
 
@@ -254,7 +275,7 @@ func downgradeAndUpgrade(t *testing.T, commit string) {
 		t.Errorf("after the earlier release: %+v, repaired %q", f, d.Drift.Repaired)
 	}
 	for name := range used {
-		h.end("mail", name, pools[name])
+		removeContainer[name]()
 		for _, p := range pools[name] {
 			h.Must(t, "IpamDriver.ReleasePool", fmt.Sprintf(`{"PoolID":%q}`, p))
 		}
