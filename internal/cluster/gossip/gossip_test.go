@@ -392,7 +392,7 @@ func mirror() {
 			}
 		}
 	}()
-	_ = g.Run(context.Background())
+	fmt.Println("gossip has ended:", g.Run(context.Background()))
 }
 
 // A host that is stopped with SIGSTOP long enough to become unreachable comes back, and learns what changed meanwhile.
@@ -405,6 +405,8 @@ func TestGossipSuspendedHostRejoinsAndCatchesUp(t *testing.T) {
 	other := &node{Gossip: &Gossip{id: "id-1"}, addr: w.addr()}
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "WEFT_GOSSIP_MIRROR="+netip.AddrPortFrom(other.addr, w.port).String(), "WEFT_PEER="+c.Bind.String())
+	cmd.Stdout = t.Output()
+	cmd.Stderr = cmd.Stdout
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -429,8 +431,13 @@ func TestGossipSuspendedHostRejoinsAndCatchesUp(t *testing.T) {
 	if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}
-	waittest.Until(t, "back", func() bool {
-		return x.sees(1, other, 5008, 5017) && y.sees(1, other, 5008, 5017) && !x.unreachable(other) && !y.unreachable(other)
+	waittest.For(t, "the resumed host is back", func() error {
+		for _, n := range []*node{x, y} {
+			if !n.sees(1, other, 5008, 5017) || n.unreachable(other) {
+				return fmt.Errorf("%s has the peers %+v, forwards %v, and logged %q", n.name, n.table.Peers(), n.table.View(1).Forwards, n.logged(""))
+			}
+		}
+		return nil
 	})
 	time.Sleep(tiertest.Size(5*time.Second, time.Second)) // give the resumed host's stale suspicions time to spread
 	waittest.Until(t, "all hosts are reachable", func() bool {
