@@ -381,14 +381,16 @@ func mirror() {
 	x := &node{Gossip: g, addr: g.bind.Addr(), table: table}
 	x.set(1)
 	go func() {
+		var advertised []int
 		for range table.Changed() {
 			var list []int
 			for m := range table.View(1).Forwards {
 				list = append(list, int(m[4])<<8+int(m[5])+5000)
 			}
 			slices.Sort(list)
-			if table.Dirty() != nil {
+			if !slices.Equal(list, advertised) { // each call of set is a change too, because it renews the timestamps
 				x.set(1, list...)
+				advertised = list
 			}
 		}
 	}()
@@ -411,8 +413,14 @@ func TestGossipSuspendedHostRejoinsAndCatchesUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
+		if !t.Failed() {
+			_ = cmd.Process.Kill()
+			_ = cmd.Wait()
+			return
+		}
+		_ = cmd.Process.Signal(syscall.SIGQUIT) // the process prints its goroutines and exits
+		_ = cmd.Process.Signal(syscall.SIGCONT)
+		t.Logf("the suspended host's process: %v", cmd.Wait())
 	})
 	x.set(1, 7)
 	y.set(1, 8)
