@@ -172,6 +172,17 @@ func (l traefikLab) compose(t *testing.T, args ...string) {
 	}
 }
 
+// recreateWithNewerCompose gives the engine the Compose of Docker 29, and recreates the containers of all projects.
+func (l traefikLab) recreateWithNewerCompose(t *testing.T) {
+	t.Helper()
+	tree, _, err := harness.Tree("29")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l.projects["traefik"].useCompose(t, filepath.Join(tree, "usr/libexec/docker/cli-plugins/docker-compose"))
+	l.compose(t, "up", "-d", "--force-recreate")
+}
+
 // awaitPage waits until the LAN's client gets a site from an address.
 func (l traefikLab) awaitPage(t *testing.T, site, address string) {
 	t.Helper()
@@ -224,6 +235,10 @@ func TestHomeLabWithTraefikMovesToWeftAndBack(t *testing.T) {
 	lab := newTraefikLab(t)
 	e, pihole := lab.e, lab.projects["pihole"]
 	shell := composeProject{e: e, dir: "/"}
+	if e.Must(t, "inspect", "-f", "{{.HostConfig.NetworkMode}}", "traefik") != "proxy" { // Compose 2.26 uses the ID.
+		shell.migrate(t, "--network proxy --yes", "recreate it with Compose 2.40 or later", "exit status 1")
+		lab.recreateWithNewerCompose(t)
+	}
 	lab.check(t, "on Docker's drivers", "bridge", "macvlan")
 
 	const printerPortLabel = "traefik.http.services.printer.loadbalancer.server.port=80"

@@ -70,7 +70,7 @@ func (p composeProject) useCompose(t *testing.T, program string) {
 	}
 	version, err := p.try("docker", "compose", "version")
 	if err != nil {
-		t.Fatalf("E2E_COMPOSE=%s: %v: %s", program, err, version)
+		t.Fatalf("%s as docker compose: %v: %s", program, err, version)
 	}
 	t.Log(strings.TrimSpace(version))
 }
