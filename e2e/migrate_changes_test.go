@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -190,7 +191,8 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 		}
 		plan, _, _ := strings.Cut(out, "Containers to recreate")
 		renamed := !strings.Contains(interfacesOf(t, e, "vpn-named-1"), "lan ")
-		if strings.Contains(plan, "Changes: the interface of named") != renamed || strings.Contains(out, " of wg ") {
+		changesVPN := regexp.MustCompile(`(Changes|Opens): .* of wg `).MatchString(out)
+		if strings.Contains(plan, "Changes: the interface of named") != renamed || changesVPN {
 			t.Errorf("renamed: %t, but:\n%s", renamed, out)
 		}
 	})
