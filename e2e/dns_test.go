@@ -111,7 +111,11 @@ func checkNames(w *parity.World) {
 	e.WeftNetwork(w, "closed", "--internal", "--subnet", "10.48.0.0/24", "--gateway", "10.48.0.1", "-o", "names=*.closed.test=inner")
 	e.Run(w, "inner", "--network", "closed", "--dns", "10.48.0.1")
 	inner := commandsIn(w, e, "inner")
-	resolves(w, inner, "www.closed.test", "127.0.0.11", e.Addresses(w, "inner", "closed")[0])
+	server := "127.0.0.11"
+	if followResolvConfAdvice(w, e, "inner", "www.closed.test", "10.48.0.1") {
+		server = "10.48.0.1"
+	}
+	resolves(w, inner, "www.closed.test", server, e.Addresses(w, "inner", "closed")[0])
 	resolves(w, inner, "www.site.test", "10.48.0.1", "REFUSED")
 	e.Must(w, "rm", "-f", "inner")
 	e.Must(w, "network", "rm", "closed")

@@ -105,9 +105,9 @@ func providerCount(t *testing.T, e *harness.Engine, name string) int {
 }
 
 // explain runs weft explain on the host.
-func explain(t *testing.T, e *harness.Engine, from, to string) (string, error) {
-	t.Helper()
-	c := e.Inside(harness.Suite.Weft, "explain", "--socket", filepath.Join(e.State(t), "admin.sock"), from, to)
+func explain(tb testing.TB, e *harness.Engine, from, to string) (string, error) {
+	tb.Helper()
+	c := e.Inside(harness.Suite.Weft, "explain", "--socket", filepath.Join(e.State(tb), "admin.sock"), from, to)
 	c.Env = append(harness.HostEnv(), "DOCKER_HOST=unix://"+e.Socket())
 	out, err := c.CombinedOutput()
 	return string(out), err
@@ -158,6 +158,7 @@ func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 	inVPN := func(args ...string) { t.Helper(); e.Must(t, append([]string{"exec", vpn}, args...)...) }
 
 	flows("at first")
+	followResolvConfAdvice(t, e, web, "www.site.test", "1.1.1.1")
 	w := parity.NewWorld(t, e, harness.Driver)
 	w.PIDs["web"] = e.ContainerPID(t, web)
 	if got := w.DialFrom("web", "tcp", "name/www.site.test:7000", "-wait", harness.Patience()); got != "client sees 10.64.0.2" {

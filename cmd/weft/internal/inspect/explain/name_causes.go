@@ -71,6 +71,9 @@ func (l *lookup) hostAliasCause() (cause, bool) {
 
 // serverCause returns why the sender's DNS servers gave no address. If they failed, it examines the paths to them.
 func (l *lookup) serverCause(ctx context.Context, src Sources) cause {
+	if l.withheldFrom.IsValid() {
+		return l.notForwardedCause()
+	}
 	for _, server := range l.servers {
 		if l.Status == stubresolver.NotFound || server.IsLoopback() {
 			continue
@@ -86,6 +89,15 @@ func (l *lookup) serverCause(ctx context.Context, src Sources) cause {
 		return cause{a.Code, a.Culprit, why, a.Do}
 	}
 	return l.settingsCause()
+}
+
+// notForwardedCause returns the cause if only Docker's DNS server fails. A resolver then tries its next server.
+func (l *lookup) notForwardedCause() cause {
+	why := fmt.Sprintf("the name does not resolve, although the DNS server %s has it: "+
+		"this Docker forwards no queries of a container without a default gateway", l.withheldFrom)
+	do := fmt.Sprintf(`upgrade Docker to 26.1 or later; or printf 'nameserver %%s\n' %s %s >weft-resolv.conf, `+
+		`and run %s with -v "$PWD/weft-resolv.conf:/etc/resolv.conf:ro" (Compose: volumes)`, embeddedDNS, l.withheldFrom, l.sender.Name)
+	return cause{NameUnknown, l.name, why, do}
 }
 
 // settingsCause returns the cause of a failed lookup if nothing is known to block the queries.

@@ -65,3 +65,24 @@ func TestUnresolvedHostAliasNeedsAddHost(t *testing.T) {
 		t.Errorf("another name: %+v", c)
 	}
 }
+
+func TestDNSForwardingIsSuspectedOnlyOnOldDockerWithoutGateway(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*lookup, *stubresolver.Config)
+		want   bool
+	}{
+		"SERVFAIL":        {func(*lookup, *stubresolver.Config) {}, true},
+		"NXDOMAIN":        {func(l *lookup, _ *stubresolver.Config) { l.Status = stubresolver.NotFound }, false},
+		"a gateway":       {func(l *lookup, _ *stubresolver.Config) { l.sender.Endpoints[0].Gateway4 = "10.1.0.1" }, false},
+		"Docker 26":       {func(_ *lookup, c *stubresolver.Config) { c.Upstreams = []netip.Addr{far} }, false},
+		"a second server": {func(_ *lookup, c *stubresolver.Config) { c.Servers = append(c.Servers, far) }, false},
+	} {
+		l := failedLookup()
+		l.Status = stubresolver.Failed
+		config := stubresolver.Config{Servers: []netip.Addr{embeddedDNS}}
+		c.change(l, &config)
+		if got := l.mayLackForwarding(config); got != c.want {
+			t.Errorf("%s: %t, want %t", name, got, c.want)
+		}
+	}
+}

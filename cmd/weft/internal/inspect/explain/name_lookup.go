@@ -23,14 +23,15 @@ var embeddedDNS = netip.MustParseAddr("127.0.0.11")
 // lookup is the result of resolving a name in the sender.
 type lookup struct {
 	stubresolver.Result
-	name       string
-	sender     *engine.Container
-	networks   []status.Network // the sender's networks of weft
-	embedded   bool             // whether the sender queries Docker's DNS server
-	servers    []netip.Addr     // the servers for names that Docker does not have; empty if they are the host's
-	noResolver bool             // whether the sender has started without any such server
-	autoRemove bool             // whether the sender has --rm
-	advertised bool             // whether another host has a container with the name
+	name         string
+	sender       *engine.Container
+	networks     []status.Network // the sender's networks of weft
+	embedded     bool             // whether the sender queries Docker's DNS server
+	servers      []netip.Addr     // the servers for names that Docker does not have; empty if they are the host's
+	noResolver   bool             // whether the sender has started without any such server
+	autoRemove   bool             // whether the sender has --rm
+	advertised   bool             // whether another host has a container with the name
+	withheldFrom netip.Addr       // a server that has the name, but to which Docker does not forward the query
 }
 
 // lookUp resolves the receiver's name as a program in the sender does. It returns nil if there is nothing to look up:
@@ -64,8 +65,34 @@ func lookUp(ctx context.Context, src Sources, q Question) (*lookup, error) {
 	if len(l.servers) == 0 {
 		l.servers = stubresolver.ParseServers(details.HostConfig.DNS)
 	}
-	l.Result = config.Lookup(ctx, stubresolver.Query{Name: q.To, IPv6: q.IPv6, Timeout: lookupTimeout, Dial: ns.DialUDP})
+	query := stubresolver.Query{Name: q.To, IPv6: q.IPv6, Timeout: lookupTimeout, Dial: ns.DialUDP}
+	l.Result = config.Lookup(ctx, query)
+	if l.mayLackForwarding(config) {
+		l.withheldFrom = l.serverWithName(ctx, config, query)
+	}
 	return l, ctx.Err()
+}
+
+// mayLackForwarding reports whether Docker may have failed the query without forwarding it. With the backported fix
+// for CVE-2024-29018, it does so for every container without an IPv4 gateway. Docker 26, which lists its upstream
+// servers in resolv.conf, withholds only the queries that would leave from the host.
+//
+// Upstream: Docker 20.10.24 (Debian's +deb12u2): libnetwork/default_gateway.go, hasExternalConnectivity.
+func (l *lookup) mayLackForwarding(config stubresolver.Config) bool {
+	onlyEmbedded := slices.Equal(config.Servers, []netip.Addr{embeddedDNS})
+	hasGateway := slices.ContainsFunc(l.sender.Endpoints, func(e engine.Endpoint) bool { return e.Gateway4 != "" })
+	return l.Status == stubresolver.Failed && onlyEmbedded && !hasGateway && len(config.Upstreams) == 0
+}
+
+// serverWithName queries the sender's servers directly, and returns the first that has the name, if any.
+func (l *lookup) serverWithName(ctx context.Context, config stubresolver.Config, query stubresolver.Query) netip.Addr {
+	for _, server := range l.servers {
+		config.Servers = []netip.Addr{server}
+		if config.Lookup(ctx, query).Status == stubresolver.InDNS {
+			return server
+		}
+	}
+	return netip.Addr{}
 }
 
 // hasName reports whether the receiver is a name that a program could look up.
