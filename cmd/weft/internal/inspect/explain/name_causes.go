@@ -88,7 +88,11 @@ func (l *lookup) serverCause(ctx context.Context, src Sources) cause {
 		why := fmt.Sprintf("the name does not resolve, because the query to the DNS server %s fails: %s", server, a.Why)
 		return cause{a.Code, a.Culprit, why, a.Do}
 	}
-	return l.settingsCause()
+	c := l.settingsCause()
+	if l.mayWithhold && len(l.servers) == 0 && c.code != InternalNetwork {
+		c.do += "; with Debian 12's Docker, --dns alone is not enough (docs/older-engines.md)"
+	}
+	return c
 }
 
 // notForwardedCause returns the cause if only Docker's DNS server fails. A resolver then tries its next server.

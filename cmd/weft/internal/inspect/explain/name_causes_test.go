@@ -86,3 +86,22 @@ func TestDNSForwardingIsSuspectedOnlyOnOldDockerWithoutGateway(t *testing.T) {
 		}
 	}
 }
+
+func TestUnforwardedDNSQueryGetsAdviceOnResolvConf(t *testing.T) {
+	l := failedLookup()
+	l.Status = stubresolver.Failed
+	l.mayWithhold = true
+	if c := l.serverCause(t.Context(), Sources{}); !strings.Contains(c.do, "--dns alone is not enough") {
+		t.Errorf("without --dns: %+v", c)
+	}
+	l.withheldFrom = netip.MustParseAddr("192.0.2.53")
+	c := l.serverCause(t.Context(), Sources{})
+	for _, want := range []string{
+		`printf 'nameserver %s\n' 127.0.0.11 192.0.2.53 >weft-resolv.conf`,
+		`run a with -v "$PWD/weft-resolv.conf:/etc/resolv.conf:ro"`,
+	} {
+		if !strings.Contains(c.do, want) {
+			t.Errorf("%+v, want %q", c, want)
+		}
+	}
+}

@@ -31,6 +31,7 @@ type lookup struct {
 	noResolver   bool             // whether the sender has started without any such server
 	autoRemove   bool             // whether the sender has --rm
 	advertised   bool             // whether another host has a container with the name
+	mayWithhold  bool             // whether Docker may have failed the query without forwarding it
 	withheldFrom netip.Addr       // a server that has the name, but to which Docker does not forward the query
 }
 
@@ -67,7 +68,8 @@ func lookUp(ctx context.Context, src Sources, q Question) (*lookup, error) {
 	}
 	query := stubresolver.Query{Name: q.To, IPv6: q.IPv6, Timeout: lookupTimeout, Dial: ns.DialUDP}
 	l.Result = config.Lookup(ctx, query)
-	if l.mayLackForwarding(config) {
+	l.mayWithhold = l.mayLackForwarding(config)
+	if l.mayWithhold {
 		l.withheldFrom = l.serverWithName(ctx, config, query)
 	}
 	return l, ctx.Err()
