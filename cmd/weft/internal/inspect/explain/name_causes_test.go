@@ -74,7 +74,8 @@ func TestDNSForwardingIsSuspectedOnlyOnOldDockerWithoutGateway(t *testing.T) {
 		"SERVFAIL":        {func(*lookup, *stubresolver.Config) {}, true},
 		"NXDOMAIN":        {func(l *lookup, _ *stubresolver.Config) { l.Status = stubresolver.NotFound }, false},
 		"a gateway":       {func(l *lookup, _ *stubresolver.Config) { l.sender.Endpoints[0].Gateway4 = "10.1.0.1" }, false},
-		"Docker 26":       {func(_ *lookup, c *stubresolver.Config) { c.Upstreams = []netip.Addr{far} }, false},
+		"Docker 26":       {func(_ *lookup, c *stubresolver.Config) { c.ListsUpstreams = true }, false},
+		"no upstream":     {func(_ *lookup, c *stubresolver.Config) { c.NoUpstreams = true }, false},
 		"a second server": {func(_ *lookup, c *stubresolver.Config) { c.Servers = append(c.Servers, far) }, false},
 	} {
 		l := failedLookup()

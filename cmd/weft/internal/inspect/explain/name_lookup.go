@@ -83,7 +83,8 @@ func lookUp(ctx context.Context, src Sources, q Question) (*lookup, error) {
 func (l *lookup) mayLackForwarding(config stubresolver.Config) bool {
 	onlyEmbedded := slices.Equal(config.Servers, []netip.Addr{embeddedDNS})
 	hasGateway := slices.ContainsFunc(l.sender.Endpoints, func(e engine.Endpoint) bool { return e.Gateway4 != "" })
-	return l.Status == stubresolver.Failed && onlyEmbedded && !hasGateway && len(config.Upstreams) == 0
+	sinceDocker26 := config.ListsUpstreams || config.NoUpstreams
+	return l.Status == stubresolver.Failed && onlyEmbedded && !hasGateway && !sinceDocker26
 }
 
 // serverWithName queries the sender's servers directly, and returns the first that has the name, if any.
