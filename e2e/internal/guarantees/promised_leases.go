@@ -35,7 +35,7 @@ type dhcpClient struct {
 	validUntil     time.Time // at least
 	expiredAfter   time.Time // at the latest
 	heldAtShutdown bool      // it was certainly valid when the engine went down, during this event
-	ranAtShutdown  bool
+	ranAtShutdown  bool      // it may be used after its expiry, until the router has been seen to answer
 
 	// These say whether the router has that lease while the name does not run.
 	mustHold, mayHold bool
@@ -91,7 +91,7 @@ func (r *runner) leaseFallsIdle(ended *lanRun, withEngine bool) {
 	c.idle = c.mustHold
 	c.mayHold = !heard || !generated && !brief
 	c.heldAtShutdown = withEngine && valid
-	c.ranAtShutdown = withEngine
+	c.ranAtShutdown = withEngine || c.ranAtShutdown && ended.awaitsLease
 }
 
 // checkLeasedStart compares a start on a DHCP network with the promises, and makes the new ones.
