@@ -157,6 +157,22 @@ func TestUnfinishedProbeEndsEarlierConflict(t *testing.T) {
 	}
 }
 
+func TestFailedProbeIsRememberedAfterCardIsRenamed(t *testing.T) {
+	var table knownaddrs.Table
+	now := time.Now()
+	confirmed := probehint.Hint{LeaseConfirmed: true}
+	table.Failed(knownaddrs.Key{Link: "eth0", Addr: probedAddress.Addr()}, now)
+	renamed := knownaddrs.Key{Link: "enp1s0", Addr: probedAddress.Addr()}
+	if table.Known(renamed, confirmed, 0, now) {
+		t.Error("a short probe is enough for an address at which a device was found")
+	}
+	now = now.Add(time.Second)
+	table.Passed(renamed, now)
+	if !table.Known(renamed, confirmed, 0, now) {
+		t.Error("the address needs a whole probe, although it has passed one since")
+	}
+}
+
 // nearDeadline is a call that has used up nearly all of its time, and stays so.
 type nearDeadline struct{ context.Context }
 

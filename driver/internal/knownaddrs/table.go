@@ -58,6 +58,9 @@ type Table struct {
 func (t *Table) Known(k Key, request probehint.Hint, carrierChanges int, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if t.failedOnOtherLinkLocked(k) {
+		return false
+	}
 	e := t.entries[k]
 	if e == nil {
 		return request.LeaseConfirmed
@@ -65,6 +68,22 @@ func (t *Table) Known(k Key, request probehint.Hint, carrierChanges int, now tim
 	sameName := request.Container != "" && request.Container == e.holder.Name
 	held := sameName && e.stoppedLately(now) && carrierChanges == e.holder.CarrierChanges
 	return !e.failed && (request.LeaseConfirmed || held)
+}
+
+// failedOnOtherLinkLocked reports whether the latest news of an address is a failed probe on another link. That may be
+// the same card under an earlier name.
+// The caller holds t.mu.
+func (t *Table) failedOnOtherLinkLocked(k Key) bool {
+	var changed time.Time
+	if e := t.entries[k]; e != nil {
+		changed = e.changed
+	}
+	for other, e := range t.entries {
+		if other.Addr == k.Addr && e.failed && e.changed.After(changed) {
+			return true
+		}
+	}
+	return false
 }
 
 // stoppedLately consults both clocks: the monotonic one stands still while the host is suspended, and the other can be
