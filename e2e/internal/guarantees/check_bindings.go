@@ -31,6 +31,9 @@ func (r *runner) addressesToBind(name string) (list []netip.Addr) {
 	for _, network := range c.networks {
 		n, ip := r.model.networks[network], state.addresses[network]
 		overruled := c.chosenIP && n.reserved[name] != "" || n.reservesForOther(name, ip)
+		if last := r.lastRun(name); last.network == network && last.reservedForOther {
+			overruled = true
+		}
 		if !n.dockerIPAM && !overruled {
 			list = append(list, ip)
 		}

@@ -23,6 +23,8 @@ type lanRun struct {
 	unplugged    bool // it began without a carrier, so that no probe or announcement was heard
 	// watched says that one plugin process has seen all since the start, with a carrier, and has reported no conflict.
 	watched bool
+	// reservedForOther says that the router has overruled a reservation at the start, so that the name was not bound.
+	reservedForOther bool
 
 	leased      bool // its address is the router's to give
 	confirmed   bool // the present router has granted it
@@ -68,7 +70,7 @@ func (r *runner) followRuns(e Event) {
 			r.endRun(last, restarts)
 		}
 		if restarts && last.leased && r.now().Sub(last.ended) < shutdownTime+timeMargin {
-			r.client(name).ranAtShutdown = true
+			r.client(name).outlivesExpiry = true
 		}
 	}
 	if c := r.model.containers[unnamed]; c == nil || !c.isOn(r.lastRun(unnamed).network) { // The next one is another container.
@@ -105,6 +107,7 @@ func (r *runner) beginRun(at attachment, got address, state containerState) erro
 	started := &lanRun{
 		attachment: at, address: got, ip6: state.addresses6[at.network], began: r.stepBegan,
 		active: true, fixed: fixed.IsValid(), unplugged: m.cableOut || r.cardWasLate, watched: true,
+		reservedForOther: m.networks[at.network].reservesForOther(at.container, got.ip),
 	}
 	for _, ip := range started.addresses() {
 		if other := r.userOf(ip); other != "" {

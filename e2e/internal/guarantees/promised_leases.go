@@ -35,7 +35,7 @@ type dhcpClient struct {
 	validUntil     time.Time // at least
 	expiredAfter   time.Time // at the latest
 	heldAtShutdown bool      // it was certainly valid when the engine went down, during this event
-	ranAtShutdown  bool      // it may be used after its expiry, until the router has been seen to answer
+	outlivesExpiry bool      // it may be used after its expiry, until the router has been seen to answer
 
 	// These say whether the router has that lease while the name does not run.
 	mustHold, mayHold bool
@@ -84,6 +84,7 @@ func (r *runner) leaseFallsIdle(ended *lanRun, withEngine bool) {
 	heard := ended.confirmed && r.model.routerAnswers() && !withEngine
 	reserved := c.network.reserved[ended.container]
 	overruled := reserved != "" && reserved != ended.ip.String() || c.network.reservesForOther(ended.container, ended.ip)
+	overruled = overruled || ended.reservedForOther
 	if overruled {
 		c.giveWay(false)
 	}
@@ -91,7 +92,7 @@ func (r *runner) leaseFallsIdle(ended *lanRun, withEngine bool) {
 	c.idle = c.mustHold
 	c.mayHold = !heard || !generated && !brief
 	c.heldAtShutdown = withEngine && valid
-	c.ranAtShutdown = withEngine || c.ranAtShutdown && ended.awaitsLease
+	c.outlivesExpiry = withEngine || ended.awaitsLease
 }
 
 // checkLeasedStart compares a start on a DHCP network with the promises, and makes the new ones.
@@ -144,7 +145,7 @@ func (r *runner) mayStartWithoutServer(started *lanRun) bool {
 	}
 	for name, c := range r.clients {
 		mayUse := name == started.container || started.fixed
-		if mayUse && c.last == started.ip && (c.ranAtShutdown || r.stepBegan.Before(c.expiredAfter)) {
+		if mayUse && c.last == started.ip && (c.outlivesExpiry || r.stepBegan.Before(c.expiredAfter)) {
 			return true
 		}
 	}
