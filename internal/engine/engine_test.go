@@ -17,19 +17,25 @@ import (
 // and shortened.
 func serve(t *testing.T, answers map[string]string) string {
 	t.Helper()
-	socket := filepath.Join(t.TempDir(), "s")
-	l, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return serveHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		body, ok := answers[r.URL.Path]
 		if !ok || r.Method != http.MethodGet {
 			http.Error(w, "no", http.StatusNotFound)
 			return
 		}
 		_, _ = w.Write([]byte(body))
-	}))
+	})
+}
+
+// serveHandler starts a fake engine, and returns its socket.
+func serveHandler(t *testing.T, handler http.HandlerFunc) string {
+	t.Helper()
+	socket := filepath.Join(t.TempDir(), "s")
+	l, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv := httptest.NewUnstartedServer(handler)
 	srv.Listener = l
 	srv.Start()
 	t.Cleanup(srv.Close)

@@ -86,11 +86,24 @@ func (m *Managed) Disable(ctx context.Context) error {
 
 // Enable starts the plugin. Its calls get the time limit that docker plugin enable gives them.
 func (m *Managed) Enable(ctx context.Context) error {
-	err := m.change(ctx, "enable?timeout=30", nil)
+	const action = "enable?timeout=30"
+	err := m.change(ctx, action, nil)
+	if isLateUnmount(err) {
+		err = m.change(ctx, action, nil)
+	}
 	if err != nil && strings.Contains(err.Error(), "containerd container: id already in use") {
 		return fmt.Errorf("%w; run `sudo %s`, and repeat this command", err, m.removeContainerCommand())
 	}
 	return err
+}
+
+// isLateUnmount reports whether enabling a plugin may have collided with the end of its last run. The engine reports a
+// plugin as disabled before it unmounts the plugin's directory, and so can remove the mount that it is just preparing.
+// It unmounts only once, and has started nothing at that point.
+//
+// Upstream: Docker 29.6.0: daemon/pkg/plugin/manager.go, HandleExitEvent.
+func isLateUnmount(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "error setting up propagated mount dir")
 }
 
 // removeContainerCommand returns the command that removes the plugin's container from containerd, unless it runs. A
