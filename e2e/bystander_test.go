@@ -106,6 +106,7 @@ func newBystanderSite(t *testing.T, manager harness.Manager) *bystanderSite {
 func (s *bystanderSite) recordBaseline() {
 	s.t.Helper()
 	s.restartManager()
+	s.host.ClaimLocalName(s.t)
 	waittest.For(s.t, "the host works without weft", func() error {
 		previous := s.state
 		s.state = s.observer.State(s.t, s.peer)

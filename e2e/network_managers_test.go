@@ -118,6 +118,7 @@ func TestLocalNamesResolveBetweenHostContainerAndLAN(t *testing.T) {
 	lan := harness.NewManagedLAN(t)
 	h := lan.Boot(t, "one", harness.Ifupdown2)
 	device := lan.Boot(t, "device", harness.Ifupdown2)
+	h.ClaimLocalName(t)
 	h.Unpack(t, harness.Suite.Bundle)
 	h.Must(t, "weft-plugin/weft install\n"+startLANAndBridgeContainers)
 	h.Must(t, `printf '%s\n' '[server]' host-name=web enable-dbus=no >avahi.conf

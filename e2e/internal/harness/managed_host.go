@@ -181,6 +181,16 @@ func (h *ManagedHost) Address(tb testing.TB) string {
 	return h.Eventually(tb, `ip -4 address show dev eth0 | grep -oP 'inet \K198[0-9.]+'`)
 }
 
+// ClaimLocalName restarts avahi once the host has its IPv6 address, so that it certainly answers to NAME.local.
+//
+// avahi withdraws the link-local address when a global one arrives. If it is still probing then, it takes its own probe
+// for a conflict, and calls the host NAME-2 from then on: https://github.com/avahi/avahi/issues/117.
+func (h *ManagedHost) ClaimLocalName(tb testing.TB) {
+	tb.Helper()
+	h.Eventually(tb, "ip -6 address show dev eth0 scope global -tentative | grep inet6")
+	h.Must(tb, "systemctl restart avahi-daemon")
+}
+
 // Home returns the path at which the test process finds the host's /root.
 func (h *ManagedHost) Home() string { return filepath.Join("/proc", h.systemd, "root/root") }
 
