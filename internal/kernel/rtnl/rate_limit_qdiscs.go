@@ -115,6 +115,12 @@ func (l *Links) detour(ctx context.Context, s datapath.Shaper, d *datapath.Done)
 			}
 		}
 		x.Index = have.Index
+		if made || !have.Up {
+			// The kernel may mark a link as dormant only after it has come up, and has got an address.
+			if err := l.change.noLinkLocal(x.Name); err != nil {
+				return fmt.Errorf("turn off the link-local address of %s: %w", x.Name, err)
+			}
+		}
 		if have.Up {
 			continue
 		}
