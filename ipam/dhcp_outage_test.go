@@ -422,6 +422,23 @@ func TestExpiredLeaseIsNotReusedOnceServerHasAnswered(t *testing.T) {
 	l.startContainer("a", "", noServer)
 }
 
+func TestStartWithoutServerRepeatsAfterExpiryUnlessServerHasAnswered(t *testing.T) {
+	for serverHasAnswered, want := range map[bool]string{false: firstLeased, true: noServer} {
+		l := newDHCPHost(t, nil)
+		l.startContainer("a", "", firstLeased)
+		o := l.reboot(time.Minute, nil)
+		l.stopContainers(firstLeased)
+		if serverHasAnswered {
+			l.startContainer("b", "", secondLeased)
+		}
+		o.err = dhcp.ErrSilent
+		l.startContainer("a", "", firstLeased)
+		l.stopContainers(firstLeased)
+		l.after(2 * time.Hour)
+		l.startContainer("a", "", want)
+	}
+}
+
 // The server refuses to extend the lease that the container released at its first stop.
 func TestReleasedLeaseIsRequestedAnewAfterStartWithoutServer(t *testing.T) {
 	l := newDHCPHost(t, nil)

@@ -35,7 +35,7 @@ type dhcpClient struct {
 	validUntil     time.Time // at least
 	expiredAfter   time.Time // at the latest
 	heldAtShutdown bool      // it was certainly valid when the engine went down, during this event
-	outlivesExpiry bool      // it may be used after its expiry, until the router has been seen to answer
+	outlivesExpiry bool      // it may be used after its expiry; that an answer ends this is left to ipam's tests
 
 	// These say whether the router has that lease while the name does not run.
 	mustHold, mayHold bool
