@@ -47,7 +47,7 @@ func (i *IPAM) probeHint(p *pool, r addressRequest, a netip.Addr) probehint.Hint
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l := p.leases.At(a); l != nil {
-		hint.LeaseConfirmed = l.SameAddress
+		hint.LeaseConfirmed = l.SameAddress && !l.MaybeDeclined
 	}
 	return hint
 }

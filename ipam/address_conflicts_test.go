@@ -150,3 +150,25 @@ func TestProbeHintConfirmsOnlyPreviousAddressFromServer(t *testing.T) {
 		t.Errorf("without a server: %+v", hint)
 	}
 }
+
+func TestDeclinedFixedAddressIsNotConfirmedAfterReboot(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	start := func(conflict error, want string) (hint probehint.Hint) {
+		l.networks.CheckFree = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
+			hint = probehint.FromContext(ctx)
+			return conflict
+		}
+		l.startContainer("web", firstLeased, want)
+		return hint
+	}
+	start(errors.New("used on the LAN"), "error: used on the LAN")
+	l.reboot(time.Hour, nil)
+	if start(nil, firstLeased).LeaseConfirmed {
+		t.Error("the declined address gets a short probe")
+	}
+	l.stopContainers(firstLeased)
+	l.reboot(time.Second, nil)
+	if !start(nil, firstLeased).LeaseConfirmed {
+		t.Error("the address gets a whole probe, although the container has run with it")
+	}
+}

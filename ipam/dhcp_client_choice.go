@@ -40,7 +40,9 @@ func (i *IPAM) beginLeaseRequest(ctx context.Context, p *pool, r addressRequest)
 	i.allowMissingIPv6Lease(q)
 	last := i.setClient(ctx, q, key).AddressIn(p.Prefix)
 	i.useChosenMAC(ctx, q)
-	q.lastLeased = cmp.Or(p.savedLeases()[key].Lease.Address.Addr(), last)
+	saved := p.savedLeases()[key].Lease.Address.Addr()
+	q.lastLeased = cmp.Or(saved, last)
+	q.maybeDeclined = q.rules.Fixed().IsValid() && q.rules.Fixed() != saved
 	if m.bindsNames { // the name's binding may be a fallback address, or lost to a container with a generated name
 		q.rules.Previous = cmp.Or(last, m.bound)
 	}

@@ -152,7 +152,7 @@ func (i *IPAM) markOffer(q *leaseRequest, p *pool, offer dhcp.Lease) (offerObsta
 			return offerObstacle{}, err
 		}
 	}
-	l := &leases.Lease{Record: q.record, SameAddress: a == q.lastLeased}
+	l := &leases.Lease{Record: q.record, SameAddress: a == q.lastLeased, MaybeDeclined: q.maybeDeclined}
 	l.Took(offer)
 	p.leases.Add(l)
 	q.holdLocked(l, i.now())

@@ -27,8 +27,9 @@ type leaseRequest struct {
 	// ownMAC is the MAC address that the container gets without --mac-address, if the client asks with another.
 	ownMAC [6]byte
 	// lastLeased is the address that a server granted to the client last.
-	lastLeased netip.Addr
-	firstRun   bool // see [dhcprules.Stop]
+	lastLeased    netip.Addr
+	maybeDeclined bool // see [leases.Lease.MaybeDeclined]
+	firstRun      bool // see [dhcprules.Stop]
 
 	// failure is the server's last refusal or silence. Until this request has asked, it is the silence that others have met.
 	failure error

@@ -43,6 +43,9 @@ type Lease struct {
 	Explicit bool
 	// SameAddress means that the server has answered the address request with the address that this client had before.
 	SameAddress bool
+	// MaybeDeclined means that the address is fixed, and that no lease of it was saved. The last one may have been
+	// declined because a device has the address, and yet the client requests it again.
+	MaybeDeclined bool
 	// OwnMAC is set if the client has asked with the --mac-address of its name's last container. An endpoint without
 	// that flag gets this MAC address instead.
 	OwnMAC [6]byte
