@@ -30,6 +30,31 @@ func TestDividedHostsAvoidAddressesOfRemovedNetworks(t *testing.T) {
 	})
 }
 
+// Containers of docker run --rm fill a pool with the addresses of generated names.
+func TestDividedGeneratedNamesOfAllHostsLoseTheirAddressesFirst(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div29, `
+			alpha: pool local 10.44.0.0/29 space=blue -> P
+			beta: pool local 10.44.0.0/29 space=blue -> P
+			alpha: addr P for eager_turing -> 10.44.0.1/29
+			alpha: addr P for db -> 10.44.0.2/29
+			alpha: addr P for brave_turing -> 10.44.0.3/29
+			beta: addr P for web -> 10.44.0.4/29
+			beta: addr P for happy_turing -> 10.44.0.5/29
+			beta: addr P for cache -> 10.44.0.6/29
+			alpha: free P 10.44.0.1 -> ok
+			alpha: free P 10.44.0.2 -> ok
+			beta: free P 10.44.0.4 -> ok
+			beta: free P 10.44.0.5 -> ok
+			beta: addr P for new -> 10.44.0.5/29
+			beta: addr P for newer -> 10.44.0.1/29
+			beta: addr P for web -> 10.44.0.4/29
+			alpha: addr P for db -> 10.44.0.2/29`)
+	})
+}
+
 // fullBlock is a script that fills beta's block, and stops web.
 const fullBlock = `
 	alpha: pool local 10.44.0.0/24 space=blue -> P

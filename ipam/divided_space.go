@@ -7,6 +7,8 @@ import (
 	"maps"
 	"net/netip"
 
+	"go4.org/netipx"
+
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/divided"
@@ -71,7 +73,10 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 		ctx, cancel := withResponseMargin(ctx) // leave time to record a name's address even if other hosts hang
 		defer cancel()
 		refused = p.moreBlocks(ctx, r.id, false)
-		peersMayHaveFree = refused == nil || ctx.Err() != nil || divided.OwnerAway(refused)
+		if peersAreFull(ctx, refused) && !p.keepsForGeneratedName(r) {
+			refused = obtainInRange(ctx, r.id, p.blocks.MoreOfGeneratedNames)
+		}
+		peersMayHaveFree = !peersAreFull(ctx, refused)
 		return nil // there may still be addresses that are held back
 	}
 	for range 64 { // concurrent requests may use up the blocks that this request obtains
@@ -105,11 +110,35 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 	return a, false, err
 }
 
-// moreBlocks obtains addresses in the range of id from other hosts. A request between hosts can only name a prefix, so
-// a range that is not a prefix is requested as one prefix after another. A member that does not respond ends the
-// search, because the retries would take seconds for each of its prefixes.
+// peersAreFull reports whether the result of a request for blocks shows that no other host has any to spare.
+func peersAreFull(ctx context.Context, refused error) bool {
+	return refused != nil && ctx.Err() == nil && !divided.OwnerAway(refused)
+}
+
+// keepsForGeneratedName reports whether a request can take the address of a generated name on this host.
+func (p *pool) keepsForGeneratedName(r addressRequest) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	search := r.search()
+	within := netipx.IPRangeFrom(search.First, search.Last)
+	for _, b := range p.Bindings() {
+		if p.KeptForThrowaway(b.Address) && within.Contains(b.Address) && !search.Skip(b.Address) {
+			return true
+		}
+	}
+	return false
+}
+
+// moreBlocks obtains addresses in the range of id from other hosts.
 func (p *pool) moreBlocks(ctx context.Context, id space.ID, withBound bool) error {
-	err := p.blocks.More(ctx, id.Sub, withBound)
+	return obtainInRange(ctx, id, func(ctx context.Context, sub netip.Prefix) error { return p.blocks.More(ctx, sub, withBound) })
+}
+
+// obtainInRange calls obtain for the range of id. A request between hosts can only name a prefix, so a range that is
+// not a prefix is requested as one prefix after another. A member that does not respond ends the search, because the
+// retries would take seconds for each of its prefixes.
+func obtainInRange(ctx context.Context, id space.ID, obtain func(context.Context, netip.Prefix) error) error {
+	err := obtain(ctx, id.Sub)
 	for _, prefix := range id.Range.Prefixes() {
 		if err == nil || ctx.Err() != nil || errors.Is(err, divided.ErrUnreachable) {
 			break
@@ -117,7 +146,7 @@ func (p *pool) moreBlocks(ctx context.Context, id space.ID, withBound bool) erro
 		if prefix == id.Sub {
 			continue
 		}
-		if next := p.blocks.More(ctx, prefix, withBound); next == nil || !divided.OwnerAway(err) {
+		if next := obtain(ctx, prefix); next == nil || !divided.OwnerAway(err) {
 			err = next
 		}
 	}

@@ -64,6 +64,11 @@ func (l *Ledger) More(ctx context.Context, sub netip.Prefix, withBound bool) err
 	return l.obtain(ctx, q)
 }
 
+// MoreOfGeneratedNames obtains one address, inside sub if that is valid. It may be bound to a generated name.
+func (l *Ledger) MoreOfGeneratedNames(ctx context.Context, sub netip.Prefix) error {
+	return l.obtain(ctx, request{Sub: sub, Most: 1, Generated: true})
+}
+
 // obtain gets addresses from other hosts, and returns an error that says why none gave any.
 func (l *Ledger) obtain(ctx context.Context, q request) error {
 	before := l.state().Map.Of(l.host)
@@ -300,7 +305,11 @@ func (l *Ledger) spareLocked(h *ledgerRecord, to string, q request) (r netipx.IP
 		}
 		return r, nil
 	}
-	r, ok := h.Map.Spare(l.host, l.requestedRange(q), l.usedLocked(h, !q.Kept), q.Most)
+	used := l.usedLocked(h, !q.Kept)
+	if q.Generated {
+		used = slices.DeleteFunc(used, func(a netip.Addr) bool { return l.pool.KeptForThrowaway(a) && l.pool.ReservedFor(a) == "" })
+	}
+	r, ok := h.Map.Spare(l.host, l.requestedRange(q), used, q.Most)
 	if !ok {
 		return r, refusal(refusedFull)
 	}
