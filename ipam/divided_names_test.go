@@ -55,6 +55,34 @@ func TestDividedGeneratedNamesOfAllHostsLoseTheirAddressesFirst(t *testing.T) {
 	})
 }
 
+func TestDividedConcurrentStartsTakeAddressesOfGeneratedNames(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		l, all := newSites(t, 2)
+		play(t, l, all, div24, `
+			alpha: pool local 10.44.0.0/24 space=blue -> P
+			beta: pool local 10.44.0.0/24 space=blue -> P
+			beta: addr P for web -> 10.44.0.251/24
+			beta: addr P for happy_turing -> 10.44.0.252/24
+			beta: addr P for db -> 10.44.0.253/24
+			beta: addr P for cache -> 10.44.0.254/24
+			beta: free P 10.44.0.251 -> ok
+			beta: free P 10.44.0.252 -> ok`)
+		adjectives := []string{"eager", "brave", "bold", "busy", "clever"}
+		surnames := []string{"turing", "hopper", "curie", "bohr", "euler"}
+		for n := range 250 {
+			name := fmt.Sprintf("%s_%s%d", adjectives[n/50], surnames[n/10%5], n%10)
+			play(t, l, all, div24, fmt.Sprintf("alpha: addr P for %s -> 10.44.0.%d/24\nalpha: free P 10.44.0.%[2]d -> ok", name, n+1))
+		}
+		var starts sync.WaitGroup
+		for n := range 50 {
+			starts.Go(func() { play(t, l, all, div24, fmt.Sprintf("beta: addr P for app%d -> 10.44.0.…", n)) })
+		}
+		starts.Wait()
+		play(t, l, all, div24, "beta: addr P for web -> 10.44.0.251/24")
+	})
+}
+
 // fullBlock is a script that fills beta's block, and stops web.
 const fullBlock = `
 	alpha: pool local 10.44.0.0/24 space=blue -> P

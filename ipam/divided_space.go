@@ -73,8 +73,8 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 		ctx, cancel := withResponseMargin(ctx) // leave time to record a name's address even if other hosts hang
 		defer cancel()
 		refused = p.moreBlocks(ctx, r.id, false)
-		if peersAreFull(ctx, refused) && !p.keepsForGeneratedName(r) {
-			refused = obtainInRange(ctx, r.id, p.blocks.MoreOfGeneratedNames)
+		if peersAreFull(ctx, refused) {
+			refused = p.findAddressOfGeneratedName(ctx, r)
 		}
 		peersMayHaveFree = !peersAreFull(ctx, refused)
 		return nil // there may still be addresses that are held back
@@ -113,6 +113,15 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 // peersAreFull reports whether the result of a request for blocks shows that no other host has any to spare.
 func peersAreFull(ctx context.Context, refused error) bool {
 	return refused != nil && ctx.Err() == nil && !divided.OwnerAway(refused)
+}
+
+// findAddressOfGeneratedName obtains the address of a generated name from another host, unless this one has such an
+// address. A concurrent request may take either.
+func (p *pool) findAddressOfGeneratedName(ctx context.Context, r addressRequest) error {
+	if p.keepsForGeneratedName(r) {
+		return nil
+	}
+	return obtainInRange(ctx, r.id, p.blocks.MoreOfGeneratedNames)
 }
 
 // keepsForGeneratedName reports whether a request can take the address of a generated name on this host.

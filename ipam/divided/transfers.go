@@ -306,14 +306,23 @@ func (l *Ledger) spareLocked(h *ledgerRecord, to string, q request) (r netipx.IP
 		return r, nil
 	}
 	used := l.usedLocked(h, !q.Kept)
-	if q.Generated {
-		used = slices.DeleteFunc(used, func(a netip.Addr) bool { return l.pool.KeptForThrowaway(a) && l.pool.ReservedFor(a) == "" })
+	if q.Generated && len(h.Map.Blocks)+2 <= manyBlocks { // a single address can cut a block in three
+		used = l.withoutGeneratedLocked(used)
 	}
 	r, ok := h.Map.Spare(l.host, l.requestedRange(q), used, q.Most)
 	if !ok {
 		return r, refusal(refusedFull)
 	}
 	return r, nil
+}
+
+// withoutGeneratedLocked removes from a result of usedLocked the addresses that are kept for a generated name, and for
+// no other. The pool and the ledger are locked.
+func (l *Ledger) withoutGeneratedLocked(used []netip.Addr) []netip.Addr {
+	saved := l.savedHere()
+	return slices.DeleteFunc(used, func(a netip.Addr) bool {
+		return l.pool.KeptForThrowaway(a) && l.pool.ReservedFor(a) == "" && !slices.Contains(saved, a)
+	})
 }
 
 // sole reports whether no other host owns blocks.
