@@ -88,7 +88,7 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	}
 	p.mu.Lock()
 	before := l.Record
-	l.Station = s
+	l.SetClient(s)
 	l.Took(lease)
 	after := l.Record
 	// Make the lease due, so that the next renewal carries the new settings. DHCPv6 knows neither MAC addresses nor

@@ -42,6 +42,39 @@ func (b *Book) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Leas
 	return got, &OtherAddressError{Link: link, MAC: s.MAC, Leased: a, Offered: has}
 }
 
+// SetClient gives the client of a lease new settings. The pool's lock is held.
+func (l *Lease) SetClient(client dhcp.Identity) {
+	if l.unconfirmed && l.acknowledged && l.formerClient == nil && l.Lease.Address.Addr().Is4() {
+		l.formerClient = new(l.Station)
+	}
+	l.Station = client
+}
+
+// completeChange follows a refused extension. If the client has changed while no server answered, it does what
+// [Book.Change] would have done: it releases the lease of the former client, and asks again.
+func (b *Book) completeChange(ctx context.Context, l *Lease, refusal error) (dhcp.Lease, error) {
+	b.Lock()
+	former, client, had := l.formerClient, l.Station, l.Lease
+	b.Unlock()
+	if former == nil {
+		return dhcp.Lease{}, refusal
+	}
+	b.end(ctx, &Lease{Record: Record{Station: *former, Lease: had}})
+	client.Running = true
+	return b.acquireRefused(ctx, client, had, refusal)
+}
+
+// releaseFormerClient comes before a request for an address. It completes the change of a client whose container has
+// stopped before a server answered.
+func (b *Book) releaseFormerClient(ctx context.Context, a netip.Addr) {
+	b.Lock()
+	saved := b.saved[a]
+	b.Unlock()
+	if saved.formerClient != nil {
+		b.end(ctx, &Lease{Record: Record{Station: *saved.formerClient, Lease: saved.Lease}})
+	}
+}
+
 // offeredTo returns the address that a server offers to a client, or the zero Addr. The request names the pool's subnet,
 // by which it finds the LAN if another card has taken the link's name.
 func (b *Book) offeredTo(ctx context.Context, s dhcp.Identity) (a netip.Addr) {

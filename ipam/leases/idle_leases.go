@@ -62,7 +62,7 @@ func (b *Book) UseIdle(key string, a netip.Addr, silence error) *Lease {
 	}
 	l := &Lease{
 		Record: r.Record, Next: b.host.now().Add(confirmPause), Trouble: "not confirmed yet: " + silence.Error(),
-		acknowledged: true, unconfirmed: true,
+		acknowledged: true, unconfirmed: true, formerClient: r.formerClient,
 	}
 	l.Lease.Renew = unconfirmedRenew
 	b.Add(l)

@@ -70,6 +70,8 @@ type Lease struct {
 	// unconfirmed means that the lease is from before this boot or was reused, and that no server has confirmed it
 	// since.
 	unconfirmed bool
+	// formerClient is the identity under which the server knows an unconfirmed lease, if the client has changed since.
+	formerClient *dhcp.Identity
 	// While the lease is pending, cause says why, and displaced is the saved lease that the address had.
 	cause     error
 	displaced *savedLease

@@ -55,6 +55,7 @@ func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, genera
 	if save {
 		b.saved[a] = savedLease{
 			Record: l.Record, releaseDue: due, explicit: l.Explicit, released: send, heldAtShutdown: heldAtShutdown, since: now,
+			formerClient: l.formerClient,
 		}
 	}
 	if !l.Asking {

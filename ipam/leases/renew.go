@@ -194,6 +194,9 @@ func (b *Book) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 func (b *Book) extendOne(ctx context.Context, l *Lease) {
 	h, a := b.host, l.Lease.Address.Addr()
 	got, err := b.extend(ctx, l)
+	if errors.Is(err, dhcp.ErrRefused) {
+		got, err = b.completeChange(ctx, l, err)
+	}
 	if ctx.Err() != nil {
 		return
 	}
@@ -291,6 +294,7 @@ func (b *Book) noteLocked(l *Lease, got dhcp.Lease, err error) {
 	}
 	if err == nil || l.refused {
 		l.unconfirmed = false
+		l.formerClient = nil
 	}
 	if ended := err != nil && now.After(l.Expires()); ended != l.ended {
 		l.ended = ended
