@@ -108,13 +108,15 @@ func (b *Book) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) er
 	case in == nil: // a new router would offer the old one's address again and again
 		_ = h.Decline(ctx, b.link, to, offer) // if this fails, the error below says what is wrong
 	case l.Lease.Granted.After(known):
-	case !sameServer(l.Lease, offer): // the offering server may have replaced the granting one, so renew the lease to find out
+	case fromOtherServer(l.Lease, offer): // the offering server may have replaced the granting one, so renew the lease to find out
 		h.renewSoon(b.link, func(o *Lease) bool { return o.Lease.Address.Addr() == a })
 	default:
 		if !sameClient(to, l.Station) {
 			_ = h.TurnDown(ctx, b.link, to, offer) // if turning the offer down fails, the leases are still renewed
 		}
-		h.relearn(ctx, b.link, func(o *Lease) bool { return sameServer(o.Lease, offer) && !o.Lease.Granted.After(known) })
+		h.relearn(ctx, b.link, func(o *Lease) bool {
+			return !o.Pending() && !fromOtherServer(o.Lease, offer) && !o.Lease.Granted.After(known)
+		})
 	}
 	return fmt.Errorf("%w: %s offers %s, %s: it has lost its leases, or another server on %s does not know of them; start the container again",
 		dhcp.ErrNoOffer, offer.Server, a, holder, b.link)
@@ -148,6 +150,13 @@ func (b *Book) Beside(o *Book) bool { return b.host.SameLink(b.link, o.link) }
 // sameServer reports whether two leases or offers come from one server.
 func sameServer(a, b dhcp.Lease) bool {
 	return a.Server == b.Server && slices.Equal(a.ServerDUID, b.ServerDUID)
+}
+
+// fromOtherServer reports whether another server than the offering one has granted a lease. No server has granted that
+// of [Book.Assume].
+func fromOtherServer(l, offer dhcp.Lease) bool {
+	hasServer := l.Server.IsValid() || len(l.ServerDUID) > 0
+	return hasServer && !sameServer(l, offer)
 }
 
 // sameClient reports whether a server may take two clients for one, as with two containers whose MAC address or client
