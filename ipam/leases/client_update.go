@@ -59,20 +59,22 @@ func (b *Book) completeChange(ctx context.Context, l *Lease, refusal error) (dhc
 	if former == nil {
 		return dhcp.Lease{}, refusal
 	}
-	b.end(ctx, &Lease{Record: Record{Station: *former, Lease: had}})
+	b.host.ReleaseIdle(ctx, b.link, Record{Station: *former, Lease: had})
 	client.Running = true
 	return b.acquireRefused(ctx, client, had, refusal)
 }
 
-// releaseFormerClient comes before a request for an address. It completes the change of a client whose container has
-// stopped before a server answered.
-func (b *Book) releaseFormerClient(ctx context.Context, a netip.Addr) {
+// releaseFormerClient comes before a client's request for an address. It completes a change of that client, if its
+// container has stopped before a server answered.
+func (b *Book) releaseFormerClient(ctx context.Context, client dhcp.Identity, a netip.Addr) {
 	b.Lock()
 	saved := b.saved[a]
 	b.Unlock()
-	if saved.formerClient != nil {
-		b.end(ctx, &Lease{Record: Record{Station: *saved.formerClient, Lease: saved.Lease}})
+	if saved.formerClient == nil || saved.Station.IAID != client.IAID || !b.host.Idle(saved.Record).Releasable {
+		return
 	}
+	b.ReleaseIdle(ctx, Record{Station: *saved.formerClient, Lease: saved.Lease})
+	b.host.AwaitRelease(ctx, a)
 }
 
 // offeredTo returns the address that a server offers to a client, or the zero Addr. The request names the pool's subnet,

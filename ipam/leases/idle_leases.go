@@ -116,6 +116,7 @@ func (b *Book) RestoreIdle(ctx context.Context, a netip.Addr) error {
 	}
 	r.Lease = got
 	r.released = false
+	r.formerClient = nil
 	b.logNew(r.Record)
 	return b.putSaved(ctx, r)
 }
