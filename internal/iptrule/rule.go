@@ -41,6 +41,20 @@ func Parse(line string) (r Rule) {
 	return slices.DeleteFunc(r, func(o Option) bool { return o.Flag == "--comment" || o.Flag == "-m" && o.Value() == "comment" })
 }
 
+// escaped matches a character that iptables has escaped in a quoted text.
+var escaped = regexp.MustCompile(`\\(.)`)
+
+// Words returns the arguments that make up a rule, with its comments, and without quotes.
+func Words(line string) []string {
+	words := token.FindAllString(line, -1)
+	for i, word := range words {
+		if len(word) > 1 && strings.HasPrefix(word, `"`) && strings.HasSuffix(word, `"`) {
+			words[i] = escaped.ReplaceAllString(word[1:len(word)-1], "$1")
+		}
+	}
+	return words
+}
+
 // Value returns the option's first argument, or "".
 func (o Option) Value() string {
 	if len(o.Values) == 0 {

@@ -10,12 +10,15 @@ var (
 	// driversTable matches the nftables tables of Docker and weft.
 	driversTable = regexp.MustCompile(` (docker-bridges|weft([_.].*)?)$`)
 	// iptablesTable matches the nftables tables that iptables uses.
-	iptablesTable = regexp.MustCompile(`^ip6? (filter|nat|mangle|raw)$`)
+	iptablesTable = regexp.MustCompile(`^ip6? (filter|nat|mangle|raw|security)$`)
 	quotedComment = regexp.MustCompile(` comment "(\\.|[^"])*"`)
 	// permittingVerdict matches the verdicts that let a packet go on.
 	permittingVerdict = regexp.MustCompile(` (accept|return|masquerade|snat|dnat)( |$)`)
 	droppingVerdict   = regexp.MustCompile(` (drop|reject)( |$)`)
 )
+
+// IsIptablesTable reports whether iptables keeps its rules in a table of nftables, given by family and name.
+func IsIptablesTable(table string) bool { return iptablesTable.MatchString(table) }
 
 // ParseNftables parses the output of nft list table. It leaves out the chains that iptables-save has printed in saved.
 func ParseNftables(table, text, saved string) (list []Rule) {
@@ -24,7 +27,7 @@ func ParseNftables(table, text, saved string) (list []Rule) {
 		words := strings.Fields(line)
 		if len(words) == 3 && words[2] == "{" {
 			chain = words[1]
-			skipped = iptablesTable.MatchString(table) && strings.Contains(saved, "\n:"+chain+" ")
+			skipped = IsIptablesTable(table) && strings.Contains(saved, "\n:"+chain+" ")
 			continue
 		}
 		if skipped {

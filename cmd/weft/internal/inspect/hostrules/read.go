@@ -4,57 +4,117 @@ import (
 	"context"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
+// Listings has the rules as their programs print them, with Docker's and weft's rules in iptables.
+type Listings struct {
+	Iptables []IptablesListing
+	Nftables []NftablesListing // all tables, in the order of their creation
+	IPSets   string            // the output of ipset save, if a rule uses a set
+	Routing  map[string]string // the output of ip rule show, by the flags -4 and -6
+	Links    []Link
+}
+
+// IptablesListing is the output of iptables-save, for one IP family and one variant.
+type IptablesListing struct {
+	Program string // the command that changes these rules, such as ip6tables or iptables-legacy
+	Legacy  bool
+	Text    string
+}
+
+// NftablesListing is the output of nft --handle list table.
+type NftablesListing struct {
+	Table string // its family and name
+	Text  string // empty for a table of Docker's or weft's
+}
+
 // Read reads the rules as the administrator's tools print them, so that a message can quote them. Without root, it
 // gets only the routing rules.
 func Read(ctx context.Context, superuser bool) (rs Rules) {
-	for _, family := range []string{"-4", "-6"} {
-		if family == "-4" || kernelHasIPv6() {
-			rs.List = append(rs.List, ParseRoutingRules(family, rs.requiredOutput(ctx, "ip", family, "-details", "rule", "show"))...)
-		}
-	}
+	rs.readRoutingRules(ctx)
 	if !superuser {
 		rs.Unread = "that needs root"
 		return rs
 	}
+	rs.Links = ParseLinks(rs.output(ctx, "ip", "-oneline", "address", "show"))
 	saved := rs.readIptables(ctx)
 	rs.readIPSets(ctx)
 	rs.readNftables(ctx, saved)
 	return rs
 }
 
+func (rs *Rules) readRoutingRules(ctx context.Context) {
+	rs.Routing = map[string]string{}
+	for _, family := range []string{"-4", "-6"} {
+		if family == "-4" || kernelHasIPv6() {
+			rs.Routing[family] = rs.requiredOutput(ctx, "ip", family, "-details", "rule", "show")
+			rs.List = append(rs.List, ParseRoutingRules(family, rs.Routing[family])...)
+		}
+	}
+}
+
 // readIptables adds the rules of iptables, and returns the output of iptables-save.
 func (rs *Rules) readIptables(ctx context.Context) string {
 	var saved strings.Builder
 	for _, family := range []string{"iptables", "ip6tables"} {
-		text := rs.output(ctx, family+"-nft-save") + rs.output(ctx, family+"-legacy-save")
-		if text == "" {
-			text = rs.output(ctx, family+"-save")
+		for _, listing := range rs.listIptables(ctx, family) {
+			rs.Iptables = append(rs.Iptables, listing)
+			rs.List = append(rs.List, ParseIptables(listing.Program, listing.Text)...)
+			saved.WriteString(listing.Text)
 		}
-		rs.List = append(rs.List, ParseIptables(family, text)...)
-		saved.WriteString(text)
 	}
 	return saved.String()
 }
 
+// listIptables returns the rules of each variant of iptables or ip6tables that has any.
+func (rs *Rules) listIptables(ctx context.Context, family string) (list []IptablesListing) {
+	plainIsLegacy := isLegacy(family)
+	for _, variant := range []string{"-nft", "-legacy"} {
+		listing := IptablesListing{Program: family, Legacy: variant == "-legacy", Text: rs.output(ctx, family+variant+"-save")}
+		if listing.Legacy != plainIsLegacy {
+			listing.Program += variant
+		}
+		if listing.Text != "" {
+			list = append(list, listing)
+		}
+	}
+	if len(list) > 0 {
+		return list
+	}
+	return []IptablesListing{{Program: family, Legacy: plainIsLegacy, Text: rs.output(ctx, family+"-save")}}
+}
+
+// isLegacy reports whether the command iptables or ip6tables is a link to anything but the variant for nftables.
+func isLegacy(name string) bool {
+	program, _ := findSystemProgram(name)
+	target, err := filepath.EvalSymlinks(program.Name)
+	return err == nil && !strings.Contains(filepath.Base(target), "nft")
+}
+
 func (rs *Rules) readIPSets(ctx context.Context) {
 	if slices.ContainsFunc(rs.List, func(r Rule) bool { return len(r.ipsets) > 0 }) {
-		rs.ExpandIPSets(rs.requiredOutput(ctx, "ipset", "save"))
+		rs.IPSets = rs.requiredOutput(ctx, "ipset", "save")
+		rs.ExpandIPSets(rs.IPSets)
 	}
 }
 
+// handleComment matches what nft --handle adds to a line.
+var handleComment = regexp.MustCompile(`(?m) # handle \d+$`)
+
 func (rs *Rules) readNftables(ctx context.Context, savedByIptables string) {
 	for line := range strings.Lines(rs.output(ctx, "nft", "list", "tables")) {
-		table := strings.TrimSpace(strings.TrimPrefix(line, "table "))
-		if !driversTable.MatchString(table) {
-			text := rs.output(ctx, "nft", append([]string{"--stateless", "list", "table"}, strings.Fields(table)...)...)
-			rs.List = append(rs.List, ParseNftables(table, text, savedByIptables)...)
+		listing := NftablesListing{Table: strings.TrimSpace(strings.TrimPrefix(line, "table "))}
+		if !driversTable.MatchString(listing.Table) {
+			listing.Text = rs.output(ctx, "nft", append([]string{"--stateless", "--handle", "list", "table"}, strings.Fields(listing.Table)...)...)
 		}
+		rs.Nftables = append(rs.Nftables, listing)
+		rs.List = append(rs.List, ParseNftables(listing.Table, handleComment.ReplaceAllString(listing.Text, ""), savedByIptables)...)
 	}
 }
 

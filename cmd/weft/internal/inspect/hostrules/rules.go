@@ -1,5 +1,5 @@
-// Package hostrules reads the rules of the host that select packets by address or interface: those of iptables
-// with their ipsets, of nftables, and of policy routing.
+// Package hostrules reads the rules of the host: those of iptables with their ipsets, of nftables, and of policy
+// routing. It finds the addresses and interfaces that each names. Package rulediff follows packets through them.
 package hostrules
 
 import (
@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// Rules has the rules of the host, except Docker's and weft's own.
+// Rules has the rules of the host.
 type Rules struct {
-	List   []Rule
+	Listings
+	List   []Rule // all except Docker's and weft's own
 	Unread string // why rules may be missing, or ""
 }
 

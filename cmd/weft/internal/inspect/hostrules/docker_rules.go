@@ -1,0 +1,86 @@
+package hostrules
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/internal/iptrule"
+)
+
+// These match the iptables rules that Docker writes. A chain of Docker's proves nothing, because administrators add
+// their rules there too.
+//
+// Upstream: Docker 29.6.0: daemon/libnetwork/drivers/bridge/internal/iptabler; seen on Docker 20.10.24.
+var (
+	// dockersGeneralRule matches those that need not name one of Docker's bridges.
+	dockersGeneralRule = anyRule(
+		`(FORWARD|DOCKER-FORWARD) -j DOCKER-(BRIDGE|CT|FORWARD|INGRESS|INTERNAL|ISOLATION-STAGE-1|USER)`,
+		`(PREROUTING|OUTPUT) (! -d \S+ )?-m addrtype --dst-type LOCAL -j DOCKER(-INGRESS)?`,
+		`DOCKER-ISOLATION\S* -j RETURN`,
+		`DOCKER-INGRESS (-j RETURN|-p \w+ -m \w+ --[sd]port \d+ (-m \w+ --\w+ RELATED,ESTABLISHED )?-j (ACCEPT|DNAT .*))`,
+		`DOCKER (-d \S+ )?(! -s fe80::/10 )?-p \w+ -m \w+ --dport \d+ -j DNAT --to-destination \S+`,
+		`DOCKER -d 127.0.0.0/8 -i loopback0 -j RETURN`,
+		`PREROUTING -d \S+/(32|128) ! -i [^ +]+ (-p \w+ -m \w+ --dport \d+ )?-j DROP`,
+		`PREROUTING -d \S+/(32|128) -i [^ +]+ -j ACCEPT`,
+		`POSTROUTING -s \S+/(32|128) -d \S+/(32|128) -p .* -j MASQUERADE`,
+	)
+	// dockersBridgeRule matches those that do.
+	dockersBridgeRule = anyRule(
+		`DOCKER (-d \S+ )?! -i \S+ -o \S+ (-p \w+ -m \w+ --dport \d+ )?-j ACCEPT`,
+		`DOCKER ! -i \S+ -o \S+ -j DROP`,
+		`DOCKER -o \S+ -p (icmp|ipv6-icmp) -j ACCEPT`,
+		`DOCKER -i \S+ -j RETURN`,
+		`DOCKER (! -s fe80::/10 )?(-d \S+ )?(! -s fe80::/10 )?! -i \S+ -p \w+ -m \w+ --dport \d+ -j DNAT --to-destination \S+`,
+		`(FORWARD|DOCKER-BRIDGE) -o \S+ -j DOCKER`,
+		`(FORWARD|DOCKER-CT|DOCKER-ISOLATION\S*) -[io] \S+ -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT`,
+		`(FORWARD|DOCKER-FORWARD) -i \S+ (! )?-o \S+ -j ACCEPT`,
+		`DOCKER-FORWARD -i \S+ -j ACCEPT`,
+		`DOCKER-(INTERNAL|ISOLATION\S*) ! -[sd] \S+( (! )?-[io] \S+)+ -j DROP`,
+		`DOCKER-ISOLATION\S* (-i \S+ ! -o \S+ -j DOCKER-ISOLATION-STAGE-2|-o \S+ -j RETURN)`,
+		`DOCKER-ISOLATION-STAGE-2 -o \S+ -j DROP`,
+		`POSTROUTING (-s \S+ ! -o \S+|-o \S+ -m addrtype --src-type LOCAL) -j (MASQUERADE|SNAT --to-source \S+)`,
+	)
+	// dropBetween matches the rule for enable_icc=false, if both interfaces are the same.
+	dropBetween = regexp.MustCompile(`^-A (?:DOCKER-)?FORWARD -i ([^ +]+) -o (\S+) -j DROP$`)
+
+	// usualBridgeName matches the names that Docker chooses.
+	usualBridgeName = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
+	// bridgeInRule finds the name of any bridge of Docker's, also that of an internal network.
+	bridgeInRule = regexp.MustCompile(`(?m)^-A (?:\S+ -o ([^ +]+) -j DOCKER|DOCKER-(?:INTERNAL|ISOLATION-STAGE-1) ! -s \S+ .*-o ([^ +]+) -j DROP)$`)
+)
+
+func anyRule(patterns ...string) *regexp.Regexp {
+	return regexp.MustCompile(`^-A (` + strings.Join(patterns, "|") + `)$`)
+}
+
+// DockerBridges has the names of the bridges for which Docker has written rules.
+type DockerBridges []string
+
+// FindDockerBridges reads the output of iptables-save.
+func FindDockerBridges(saved string) (names DockerBridges) {
+	for _, found := range bridgeInRule.FindAllStringSubmatch(saved, -1) {
+		names = append(names, found[1]+found[2])
+	}
+	return names
+}
+
+// Has reports whether an interface is a bridge of Docker's.
+func (b DockerBridges) Has(name string) bool {
+	return usualBridgeName.MatchString(name) || slices.Contains(b, name)
+}
+
+// Owns reports whether a line of iptables-save is a rule that Docker writes.
+func (b DockerBridges) Owns(line string) bool {
+	if between := dropBetween.FindStringSubmatch(line); between != nil {
+		return between[1] == between[2]
+	}
+	if dockersGeneralRule.MatchString(line) {
+		return true
+	}
+	if !dockersBridgeRule.MatchString(line) {
+		return false
+	}
+	namesOtherInterface := func(o iptrule.Option) bool { return (o.Flag == "-i" || o.Flag == "-o") && !b.Has(o.Value()) }
+	return !slices.ContainsFunc(iptrule.Parse(line), namesOtherInterface)
+}
