@@ -1,0 +1,200 @@
+package rulediff
+
+import (
+	"slices"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// cause says why a rule has another effect with weft.
+type cause int
+
+// Where several rules explain a difference, the one with the earlier cause is named.
+const (
+	comparesMark    cause = iota // Its result changes with weft's bit.
+	clearsMark                   // It takes weft's bit out of the mark.
+	inDockersChain               // weft's packets skip its chain, or do not depend on it.
+	lateForNAT                   // weft's NAT comes first.
+	exemptsFromDNAT              // It keeps Docker from translating a published port.
+	belowHook                    // It is in FORWARD, after weft's packets are accepted.
+	writtenForWeft               // It names weft's bit or bridges.
+	onlyWithWeft                 // Docker's packets do not get to it.
+	unpublishedPort              // It forwards to a container's port that Docker keeps closed.
+	otherCause
+	chainPolicy
+)
+
+// finding is a sample with different outcomes, and the rule that is the reason.
+type finding struct {
+	suspect
+	sample       sample
+	aspect       aspect
+	docker, weft outcome
+}
+
+func (x finding) opens() bool { return x.aspect.opens(x.docker, x.weft) }
+
+// suspect is a rule that may explain a difference.
+type suspect struct {
+	visit
+	cause cause
+}
+
+// judge adds a finding if the outcomes of a sample differ because of the administrator's rules.
+func (c *comparison) judge(s sample, t traces) {
+	for a := range aspects {
+		if !a.differs(t.docker.outcome, t.weft.outcome) {
+			continue
+		}
+		x := finding{sample: s, aspect: a, docker: t.docker.outcome, weft: t.weft.outcome}
+		var found bool
+		if x.suspect, found = c.blame(s, a); found {
+			c.addFinding(x)
+			return
+		}
+	}
+}
+
+func (c *comparison) addFinding(x finding) {
+	known := func(o finding) bool { return o.rule == x.rule && o.opens() == x.opens() }
+	if !slices.ContainsFunc(c.findings, known) {
+		c.findings = append(c.findings, x)
+	}
+}
+
+// blame returns the rule without which a difference ends. It finds none if the drivers differ without any rule.
+func (c *comparison) blame(s sample, a aspect) (culprit suspect, found bool) {
+	differsWithout := func(ignores func(*rule) bool) bool {
+		t := c.followBoth(s, walk{ignores: ignores})
+		return a.differs(t.docker.outcome, t.weft.outcome)
+	}
+	if differsWithout(func(r *rule) bool { return r.owner == administrator }) {
+		return culprit, false
+	}
+	suspects := c.suspects(s)
+	for _, x := range suspects {
+		if !differsWithout(func(r *rule) bool { return r == x.rule }) {
+			return x, true
+		}
+	}
+	// Several rules each suffice. Of those in filters that accept, only one for weft makes a difference by itself.
+	for _, x := range suspects {
+		if x.rule.verdict != accept || x.base.nat || x.cause == writtenForWeft {
+			return x, true
+		}
+	}
+	if len(suspects) > 0 {
+		return suspects[0], true
+	}
+	return culprit, false
+}
+
+// suspects returns the administrator's rules that do not treat a sample alike with both drivers, the likeliest first.
+func (c *comparison) suspects(s sample) (list []suspect) {
+	t := c.followBoth(s, walk{records: true})
+	c.steps += (len(t.docker.visits) + len(t.weft.visits)) * recordingSteps
+	withDocker, withWeft := t.docker.meetings(), t.weft.meetings()
+	add := func(visits []visit, causeOf func(*visit) (cause, bool)) {
+		for i := range visits {
+			v := &visits[i]
+			if !v.isAdministrators() || v.base.nat && v.rule.jumpTo != nil { // A remedy for NAT needs the rule that translates.
+				continue
+			}
+			if why, suspicious := causeOf(v); suspicious {
+				list = append(list, suspect{*v, why})
+			}
+		}
+	}
+	add(t.docker.visits, func(v *visit) (cause, bool) { return causeWithDocker(v, withWeft, t) })
+	add(t.weft.visits, func(v *visit) (cause, bool) { return causeWithWeft(v, withDocker, t) })
+	slices.SortStableFunc(list, func(a, b suspect) int { return int(a.cause - b.cause) })
+	return list
+}
+
+// causeWithDocker says why a visit with Docker's driver may explain a difference.
+func causeWithDocker(v *visit, withWeft map[meeting]bool, t traces) (why cause, suspicious bool) {
+	matchesWithWeft, metWithWeft := withWeft[v.meeting()]
+	r := v.rule
+	leavesChain := r.verdict == accept || r.verdict == back
+	switch {
+	case !v.matched:
+		return why, false
+	case r.isPolicy():
+		return chainPolicy, !metWithWeft
+	case v.base.nat && v.base.hook == prerouting && leavesChain:
+		return exemptsFromDNAT, true
+	case r.chain.isDockers() && r.verdict == back && !v.base.nat:
+		return inDockersChain, true
+	case r.verdict == dnat && matchesWithWeft:
+		return unpublishedPort, true
+	case metWithWeft:
+		return otherCause, !matchesWithWeft
+	case t.weft.endsBefore(v):
+		return why, false
+	case v.base.nat:
+		return lateForNAT, true
+	case r.chain.isDockers():
+		return inDockersChain, true
+	case v.inForwardOfIptables() && !v.belowDockersChain():
+		return belowHook, true
+	}
+	return otherCause, true
+}
+
+// causeWithWeft says why a visit with weft's driver may explain a difference.
+func causeWithWeft(v *visit, withDocker map[meeting]bool, t traces) (why cause, suspicious bool) {
+	matchesWithDocker, metWithDocker := withDocker[v.meeting()]
+	r := v.rule
+	namesWeft := slices.ContainsFunc(r.conditions, func(c condition) bool { return c.namesWeft() })
+	switch {
+	case namesWeft:
+		return writtenForWeft, v.matched != matchesWithDocker
+	case v.dependsOnWeftsBit():
+		return comparesMark, true
+	case !v.matched:
+		return why, false
+	case v.base.hook == forward && v.clearsWeftsBit():
+		return clearsMark, true
+	case metWithDocker:
+		return otherCause, !matchesWithDocker || len(r.marks) > 0
+	case t.docker.endsBefore(v):
+		return why, false
+	case r.isPolicy():
+		return chainPolicy, true
+	}
+	return onlyWithWeft, true
+}
+
+// endsBefore reports whether a connection was blocked before the packet and hook of another trace's visit.
+func (t trace) endsBefore(v *visit) bool {
+	order := []string{prerouting, localIn, forward, localOut, postrouting}
+	last := t.visits[len(t.visits)-1]
+	if !t.blocked || last.packet.stage != v.packet.stage {
+		return t.blocked && last.packet.stage < v.packet.stage
+	}
+	return slices.Index(order, last.base.hook) < slices.Index(order, v.base.hook)
+}
+
+func (v *visit) inForwardOfIptables() bool {
+	return v.base.table.isIptables() && v.base.table.name == "filter" && v.base.hook == forward
+}
+
+// belowDockersChain reports whether the packet has come through DOCKER-USER or another chain of Docker's.
+func (v *visit) belowDockersChain() bool {
+	return slices.ContainsFunc(v.jumps, func(r *rule) bool { return r.owner == docker })
+}
+
+func (v *visit) dependsOnWeftsBit() bool {
+	without := v.packet
+	without.mark &^= datapath.AcceptMark
+	without.connMark &^= datapath.AcceptMark
+	return v.rule.matches(&without) != v.matched || v.rule.readsUnknownMark(&v.packet)
+}
+
+func (v *visit) clearsWeftsBit() bool {
+	after := v.packet
+	for _, write := range v.rule.marks {
+		write.apply(&after)
+	}
+	return v.packet.mark&^after.mark&datapath.AcceptMark != 0
+}

@@ -1,0 +1,272 @@
+package rulediff
+
+import (
+	"maps"
+	"math"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+)
+
+// mostSteps limits how many rules one comparison evaluates, and so the time that it takes.
+const mostSteps = 10_000_000
+
+// Result is what a comparison has found.
+type Result struct {
+	Differences []Difference // one for each rule
+	Incomplete  bool         // whether the rules were too many to try all samples
+	// Options has the options that would give all outgoing connections the source address that they have with Docker.
+	Options map[string]string
+}
+
+// Compare returns the rules that have another effect on a network if weft is its driver.
+func (f *Firewall) Compare(n Network) Result {
+	result := Result{Options: map[string]string{}}
+	for _, fam := range []family{ipv4, ipv6} {
+		part := n.only(fam)
+		if len(part.Subnets) == 0 {
+			continue
+		}
+		c := f.newComparison(fam, part)
+		result.Incomplete = !c.trySamples() || result.Incomplete
+		exactSource := c.commonSource()
+		if exactSource.IsValid() {
+			result.Options[sourceOption(fam)] = exactSource.String()
+		}
+		for _, x := range c.findings {
+			result.add(c.describe(x, exactSource))
+		}
+	}
+	return result
+}
+
+// add keeps one difference for each rule. An opening replaces any other.
+func (r *Result) add(d Difference) {
+	i := slices.IndexFunc(r.Differences, func(o Difference) bool { return o.Rule == d.Rule })
+	switch {
+	case i < 0:
+		r.Differences = append(r.Differences, d)
+	case d.Opens && !r.Differences[i].Opens:
+		r.Differences[i] = d
+	}
+}
+
+type publishedPort struct {
+	protocol string
+	number   uint16
+}
+
+// comparison compares the drivers for one IP family of a network.
+type comparison struct {
+	firewall  *Firewall
+	family    family
+	network   Network
+	published map[publishedPort]bool // all ports; network has only one of each kind
+
+	links                 []hostrules.Link
+	uplinks, otherBridges []hostrules.Link // those that lead outside, of which there is at least one, and Docker's
+	local                 []netip.Addr
+
+	docker, newerWeft, olderWeft *ruleset
+
+	steps    int
+	findings []finding
+	// natRules has the administrator's rules for NAT that have applied to a sample with Docker.
+	natRules []visit
+	// sources has the addresses with which outgoing samples leave with Docker.
+	sources         map[netip.Addr]bool
+	worksWithDocker bool // whether any sample passes with Docker
+}
+
+func (f *Firewall) newComparison(fam family, n Network) *comparison {
+	c := &comparison{firewall: f, family: fam, links: f.linksOf(fam), published: map[publishedPort]bool{}, sources: map[netip.Addr]bool{}}
+	for _, p := range n.Ports {
+		c.published[publishedPort{p.Protocol, p.Host.Port()}] = true
+	}
+	n.Ports = f.distinctPorts(n.Ports)
+	c.network = n
+	for _, l := range c.links {
+		switch {
+		case c.isOwnBridge(l.Name):
+		case f.dockerBridges.Has(l.Name):
+			c.otherBridges = append(c.otherBridges, l)
+		case !f.isForContainers(l.Name):
+			c.uplinks = append(c.uplinks, l)
+		}
+	}
+	if len(c.uplinks) == 0 {
+		c.uplinks = []hostrules.Link{{Name: "uplink", Addrs: []netip.Prefix{assumedAddresses[fam]}}}
+		c.links = append(c.links, c.uplinks...)
+	}
+	for _, l := range c.links {
+		for _, addr := range l.Addrs {
+			c.local = append(c.local, addr.Addr())
+		}
+	}
+	c.local = append(c.local, n.gateway())
+	c.docker = f.withDockersRules(fam, n)
+	c.newerWeft = f.withWeftsRules(fam, n, math.MaxInt)
+	c.olderWeft = f.withWeftsRules(fam, n, -1)
+	return c
+}
+
+func (c *comparison) isOwnBridge(name string) bool {
+	return name == c.network.Docker.Name || name == c.network.Weft.Name
+}
+
+// addressOn returns the source address that masquerading takes on an interface, or the unspecified address if that is
+// not known.
+func (c *comparison) addressOn(name string) netip.Addr {
+	l, found := linkNamed(c.links, name)
+	switch {
+	case c.isOwnBridge(name):
+		return c.network.gateway()
+	case found && (c.family == ipv4 || len(l.Addrs) == 1):
+		return l.Addrs[0].Addr()
+	case c.family == ipv4:
+		return netip.IPv4Unspecified()
+	}
+	return netip.IPv6Unspecified()
+}
+
+// traces has the ways of a sample with both drivers.
+type traces struct{ docker, weft trace }
+
+// followBoth follows a sample with both drivers. options has the fields ignores and records.
+func (c *comparison) followBoth(s sample, options walk) (t traces) {
+	options.ruleset = c.docker
+	t.docker = c.follow(s, options)
+	options.ruleset = c.newerWeft
+	if s.weftIsOlder {
+		options.ruleset = c.olderWeft
+	}
+	t.weft = c.follow(s, options)
+	return t
+}
+
+// trySamples tries the first samples, and variants of each that takes a new way through the rules. It reports whether
+// it has come to an end.
+func (c *comparison) trySamples() (complete bool) {
+	queue := c.firstSamples()
+	queued := map[sample]bool{}
+	ways := map[waypoint]bool{}
+	for ; len(queue) > 0 && c.steps < mostSteps; queue = queue[1:] {
+		s := queue[0]
+		t := c.followBoth(s, walk{})
+		c.noteDockersWay(s, t.docker)
+		c.judge(s, t)
+		if !addWaypoints(ways, s, t) {
+			continue
+		}
+		for _, variant := range c.allVariants(s) {
+			if !queued[variant] {
+				queued[variant] = true
+				queue = append(queue, variant)
+			}
+		}
+	}
+	return len(queue) == 0
+}
+
+// waypoint is a rule that has matched a packet, or the end of a chain.
+type waypoint struct {
+	origin         int
+	withWeft       bool
+	stage          stage
+	base           *chain
+	rule           *rule
+	mark, connMark uint32
+}
+
+// addWaypoints reports whether a sample has any that no other sample of its origin had.
+func addWaypoints(known map[waypoint]bool, s sample, t traces) (anyNew bool) {
+	before := len(known)
+	for i, visits := range [][]visit{t.docker.visits, t.weft.visits} {
+		for _, v := range visits {
+			known[waypoint{s.origin, i == 1, v.packet.stage, v.base, v.rule, v.packet.mark, v.packet.connMark}] = true
+		}
+	}
+	return len(known) > before
+}
+
+// allVariants returns the variants for the administrator's rules that a sample meets. It leaves out those that would
+// only be dropped with both drivers, because lists of banned addresses are long.
+func (c *comparison) allVariants(s sample) (list []sample) {
+	t := c.followBoth(s, walk{records: true})
+	withDocker, withWeft := t.docker.meetings(), t.weft.meetings()
+	for _, visits := range [][]visit{t.docker.visits, t.weft.visits} {
+		for i := range visits {
+			v := &visits[i]
+			if !v.isAdministrators() {
+				continue
+			}
+			_, metWithDocker := withDocker[v.meeting()]
+			_, metWithWeft := withWeft[v.meeting()]
+			dropsForBoth := v.rule.verdict == drop && metWithDocker && metWithWeft && !c.tellsDriversApart(v.rule)
+			if v.matched || !dropsForBoth {
+				list = append(list, c.variants(s, v)...)
+			}
+		}
+		c.steps += len(visits) * recordingSteps
+	}
+	return list
+}
+
+// recordingSteps is how many evaluations of a rule take as long as recording one.
+const recordingSteps = 10
+
+// tellsDriversApart reports whether a rule looks at a mark, or at the name of the bridge.
+func (c *comparison) tellsDriversApart(r *rule) bool {
+	return slices.ContainsFunc(r.conditions, func(cond condition) bool {
+		return cond.field.isMark() || cond.field.isLink() && cond.hasLink(c.network.Docker.Name) != cond.hasLink(c.network.Weft.Name)
+	})
+}
+
+// meeting identifies the visits of two traces that correspond to each other.
+type meeting struct {
+	rule  *rule
+	stage stage
+}
+
+func (v *visit) meeting() meeting { return meeting{v.rule, v.packet.stage} }
+
+func (v *visit) isAdministrators() bool { return v.rule != nil && v.rule.owner == administrator }
+
+// meetings says for each visited rule whether it has matched.
+func (t trace) meetings() map[meeting]bool {
+	matched := make(map[meeting]bool, len(t.visits))
+	for i := range t.visits {
+		v := &t.visits[i]
+		matched[v.meeting()] = matched[v.meeting()] || v.matched
+	}
+	return matched
+}
+
+// noteDockersWay keeps what the remedies have to preserve.
+func (c *comparison) noteDockersWay(s sample, t trace) {
+	passes := t.passage == passage{}
+	c.worksWithDocker = c.worksWithDocker || passes
+	if passes && s.outgoing {
+		c.sources[t.source] = true
+	}
+	for _, v := range t.visits {
+		concernsWeft := s.outgoing && v.base.hook == postrouting || s.server.IsValid() && v.base.hook == prerouting
+		known := func(o visit) bool { return o.rule == v.rule }
+		if v.isAdministrators() && v.base.nat && concernsWeft && !slices.ContainsFunc(c.natRules, known) {
+			c.natRules = append(c.natRules, v)
+		}
+	}
+}
+
+// commonSource returns the host's address that a rule gives all outgoing connections with Docker, but not with weft.
+func (c *comparison) commonSource() netip.Addr {
+	if len(c.sources) != 1 || !slices.ContainsFunc(c.findings, func(x finding) bool { return x.cause == lateForNAT && x.sample.outgoing }) {
+		return netip.Addr{}
+	}
+	source := slices.Collect(maps.Keys(c.sources))[0]
+	if !slices.Contains(c.local, source) {
+		return netip.Addr{}
+	}
+	return source
+}

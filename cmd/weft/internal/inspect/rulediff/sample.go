@@ -1,0 +1,201 @@
+package rulediff
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+)
+
+// These are the ports of a sample until a rule asks for others.
+const (
+	clientPort = 40000
+	serverPort = 40001
+)
+
+// firstEphemeralPort begins the range from which Linux takes the ports of clients.
+const firstEphemeralPort = 32768
+
+// distantPeers and assumedAddresses are from the ranges for documentation. The former are on no link of the host, and
+// the latter stand for an address that the host may get later.
+var (
+	distantPeers     = map[family]netip.Addr{ipv4: netip.MustParseAddr("203.0.113.254"), ipv6: netip.MustParseAddr("2001:db8:ffff::1")}
+	assumedAddresses = map[family]netip.Prefix{ipv4: netip.MustParsePrefix("192.0.2.1/32"), ipv6: netip.MustParsePrefix("2001:db8:fffe::1/128")}
+)
+
+// sample is a connection between a container and a peer outside its network.
+type sample struct {
+	origin         int // the number of the first sample, from which it is derived
+	outgoing       bool
+	link           string // the host's interface towards the peer
+	protocol       string
+	client, target netip.AddrPort
+	server         netip.AddrPort // the container's end, if target is a published port
+	bound          bool           // whether that port is on one address only
+	assumed        assumptions
+	weftIsOlder    bool // whether weft's chains follow others of the same priority
+}
+
+func (s sample) peer() netip.Addr {
+	if s.outgoing {
+		return s.target.Addr()
+	}
+	return s.client.Addr()
+}
+
+func (s sample) withPeer(addr netip.Addr) sample {
+	if s.outgoing {
+		s.target = netip.AddrPortFrom(addr, s.target.Port())
+	} else {
+		s.client = netip.AddrPortFrom(addr, s.client.Port())
+	}
+	return s
+}
+
+// subject names the connections of a network that the sample stands for.
+func (s sample) subject(network string) string {
+	if s.outgoing {
+		return "outgoing connections of " + network
+	}
+	return fmt.Sprintf("connections to port %d/%s of %s", s.target.Port(), s.protocol, network)
+}
+
+// firstSamples returns an outgoing connection, one to each published port, and one to a port that only a rule of the
+// administrator could forward. Clients come from outside, and from another bridge of Docker's.
+func (c *comparison) firstSamples() (list []sample) {
+	uplink, peer := c.uplinks[0], distantPeers[c.family]
+	container := c.network.gateway().Next()
+	if len(c.network.Ports) > 0 {
+		container = c.network.Ports[0].Container.Addr()
+	}
+	outgoing := sample{
+		outgoing: true, link: uplink.Name, protocol: "tcp",
+		client: netip.AddrPortFrom(container, clientPort), target: netip.AddrPortFrom(peer, serverPort),
+	}
+	unpublished := sample{
+		link: uplink.Name, protocol: "tcp",
+		client: netip.AddrPortFrom(peer, clientPort), target: netip.AddrPortFrom(uplink.Addrs[0].Addr(), serverPort),
+	}
+	kinds := []sample{outgoing, unpublished}
+	for _, p := range c.network.Ports {
+		s := unpublished
+		s.protocol, s.server, s.bound = p.Protocol, p.Container, !p.onAllAddresses()
+		s.target = netip.AddrPortFrom(s.target.Addr(), p.Host.Port())
+		if s.bound {
+			s.target = p.Host
+		}
+		kinds = append(kinds, s)
+		if len(c.otherBridges) > 0 {
+			kinds = append(kinds, c.onLink(s, c.otherBridges[0].Name))
+		}
+	}
+	for _, s := range kinds {
+		for _, s.weftIsOlder = range []bool{false, true} {
+			s.origin = len(list)
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// distinctPorts returns one port of each group that the administrator's rules cannot tell apart.
+func (f *Firewall) distinctPorts(ports []Port) (list []Port) {
+	var onPorts, onAddresses []*condition
+	f.eachCondition(func(c *condition) {
+		if c.field.isPort() {
+			onPorts = append(onPorts, c)
+		}
+		if c.field.isAddress() {
+			onAddresses = append(onAddresses, c)
+		}
+	})
+	byAddress := map[netip.Addr]string{}
+	groups := map[string]bool{}
+	for _, p := range ports {
+		container := p.Container.Addr()
+		if _, known := byAddress[container]; !known {
+			byAddress[container] = results(onAddresses, func(c *condition) bool { return c.hasAddress(container) })
+		}
+		atHost := results(onPorts, func(c *condition) bool { return c.hasNumber(uint32(p.Host.Port())) })
+		atContainer := results(onPorts, func(c *condition) bool { return c.hasNumber(uint32(p.Container.Port())) })
+		group := fmt.Sprintln(p.Protocol, p.Host.Addr(), byAddress[container], atHost, atContainer)
+		if !groups[group] {
+			groups[group] = true
+			list = append(list, p)
+		}
+	}
+	return list
+}
+
+// results lists the positions of the conditions that pass a test.
+func results(conditions []*condition, test func(*condition) bool) string {
+	var passed []int
+	for i, c := range conditions {
+		if test(c) {
+			passed = append(passed, i)
+		}
+	}
+	return fmt.Sprint(passed)
+}
+
+// eachCondition calls a function with the conditions of the administrator's rules.
+func (f *Firewall) eachCondition(call func(*condition)) {
+	for _, t := range f.tables {
+		for _, c := range t.chains {
+			for _, r := range c.rules {
+				for i := range r.conditions {
+					if r.owner == administrator {
+						call(&r.conditions[i])
+					}
+				}
+			}
+		}
+	}
+}
+
+// linksOf returns the host's interfaces with only the addresses of one IP family.
+func (f *Firewall) linksOf(fam family) (list []hostrules.Link) {
+	for _, l := range f.links {
+		l.Addrs = slices.DeleteFunc(slices.Clone(l.Addrs), func(addr netip.Prefix) bool { return familyOf(addr.Addr()) != fam })
+		if len(l.Addrs) > 0 {
+			list = append(list, l)
+		}
+	}
+	return list
+}
+
+// isForContainers reports whether a name, or its beginning, is that of an interface of Docker's or weft's.
+func (f *Firewall) isForContainers(name string) bool {
+	beginsWith := func(start string) bool { return strings.HasPrefix(name, start) }
+	return name == "br-" || f.dockerBridges.Has(name) || slices.ContainsFunc([]string{"wf", "veth", "docker"}, beginsWith)
+}
+
+// neighborOn returns another address of a link's subnet. It fails if the subnet has none.
+func neighborOn(l hostrules.Link) (addr netip.Addr, ok bool) {
+	own := l.Addrs[0]
+	addr = own.Masked().Addr().Next()
+	if addr == own.Addr() {
+		addr = addr.Next()
+	}
+	return addr, own.Contains(addr)
+}
+
+// linkWith returns the link whose subnet has an address.
+func linkWith(links []hostrules.Link, addr netip.Addr) (l hostrules.Link, found bool) {
+	for _, l := range links {
+		if slices.ContainsFunc(l.Addrs, func(subnet netip.Prefix) bool { return subnet.Contains(addr) }) {
+			return l, true
+		}
+	}
+	return l, false
+}
+
+func linkNamed(links []hostrules.Link, name string) (l hostrules.Link, found bool) {
+	i := slices.IndexFunc(links, func(l hostrules.Link) bool { return l.Name == name })
+	if i < 0 {
+		return l, false
+	}
+	return links[i], true
+}
