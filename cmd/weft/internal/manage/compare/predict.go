@@ -37,6 +37,7 @@ func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Co
 		}
 		p.Changes = slices.Concat(sc.networkChanges(before, after), sc.mtuChanges(ctx, before, after), names,
 			sc.predictPorts(*b, containers, after), p.Changes, sc.skippedRules(containers, before, after),
+			sc.ruleEffects(containers, before, after),
 			sc.engineChanges(containers, before, after))
 		p.Notes = sc.unknownPorts(before, after, major)
 	}

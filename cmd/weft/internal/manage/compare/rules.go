@@ -32,11 +32,15 @@ func (sc Scope) lostRules(name string, old Network, after Networks) (list []Chan
 			}
 		}
 		if remedy != "" {
-			what := fmt.Sprintf("the rule `%s` stops matching %s", r.Text, name)
+			what := lostRuleSubject(r.Text, name)
 			list = append(list, Change{what, what + "; " + remedy, opens})
 		}
 	}
 	return list
+}
+
+func lostRuleSubject(rule, network string) string {
+	return fmt.Sprintf("the rule `%s` stops matching %s", rule, network)
 }
 
 // skippedRules returns the routing rules that select a network, but will not apply to its published ports.

@@ -16,9 +16,13 @@ type Service struct {
 	Attachments    map[string]Attachment // by the network's name; empty if it shares another's network namespace
 	ManagesRoutes  bool                  // whether it has NET_ADMIN
 	Privileged     bool
-	PublishesOnAll bool   // whether it has a published port without a host address
-	PortReader     string // why Docker must know its ports, or ""
+	PublishesOnAll bool           // whether it has a published port without a host address
+	Ports          []DeclaredPort // those of its definition, which count while it has no container
+	PortReader     string         // why Docker must know its ports, or ""
 }
+
+// DeclaredPort is a port to publish. Host and Container are numbers or ranges; without Host, the driver chooses.
+type DeclaredPort struct{ HostIP, Host, Container, Protocol string }
 
 // Attachment is what a service requests on a network.
 type Attachment struct {

@@ -54,6 +54,8 @@ func (d dependency) optional() bool { return d.Required != nil && !*d.Required }
 type port struct {
 	HostIP    string `json:"host_ip"`
 	Published any    // a number, or a text with a number or a range
+	Target    any    // likewise
+	Protocol  string
 }
 
 // UnmarshalJSON also reads ADDRESS:PUBLISHED:TARGET, which Compose 1 prints.
@@ -65,7 +67,9 @@ func (p *port) UnmarshalJSON(data []byte) error {
 		type long port
 		return json.Unmarshal(data, (*long)(p))
 	}
+	short, p.Protocol, _ = strings.Cut(short, "/")
 	parts := strings.Split(short, ":")
+	p.Target = parts[len(parts)-1]
 	if at := len(parts) - 2; at >= 0 {
 		p.HostIP, p.Published = strings.Join(parts[:at], ":"), parts[at]
 	}

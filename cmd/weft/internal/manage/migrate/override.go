@@ -119,6 +119,17 @@ func (p *Plan) keepGateways(override map[string]network) error {
 	return nil
 }
 
+// keepSourceAddresses adds the options that replace the host's rules for SNAT.
+func (p *Plan) keepSourceAddresses(override map[string]network) {
+	scope := p.config.scope(p.options, p.rules)
+	before, after := p.networksBefore(), p.networksAfter(override)
+	for _, key := range sortedKeys(override) {
+		options, notes := scope.SourceOptions(p.config.networkName(key), p.containers, before, after)
+		maps.Copy(override[key].Options, options)
+		p.notes = append(p.notes, notes...)
+	}
+}
+
 // runsWithoutGateway reports whether a container runs on a network that gives it no gateway.
 func (p *Plan) runsWithoutGateway(network string) bool {
 	return slices.ContainsFunc(p.containers, func(c engine.Container) bool {

@@ -269,6 +269,7 @@ func (p *Plan) planOverride() (override map[string]network, err error) {
 		return nil, err
 	}
 	p.keepSubnets(override)
+	p.keepSourceAddresses(override)
 	if err := p.chooseEgress(override); err != nil {
 		return nil, err
 	}

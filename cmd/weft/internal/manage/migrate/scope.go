@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
@@ -43,8 +44,12 @@ func (c config) comparedService(name string) compare.Service {
 			Addresses:       []string{endpointSetting[string](s, key, "ipv4_address"), endpointSetting[string](s, key, "ipv6_address")},
 		}
 	}
+	var ports []compare.DeclaredPort
+	for _, p := range s.Ports {
+		ports = append(ports, compare.DeclaredPort{HostIP: p.HostIP, Host: fmt.Sprint(p.Published), Container: fmt.Sprint(p.Target), Protocol: p.Protocol})
+	}
 	return compare.Service{
-		Name: name, Attachments: attachments, ManagesRoutes: compare.HasNetAdmin(s.CapAdd), Privileged: s.Privileged,
+		Name: name, Attachments: attachments, Ports: ports, ManagesRoutes: compare.HasNetAdmin(s.CapAdd), Privileged: s.Privileged,
 		PublishesOnAll: slices.ContainsFunc(s.Ports, func(p port) bool { return p.HostIP == "" }),
 		PortReader:     cmp.Or(portReader(name, s), c.portReaders[name]),
 	}

@@ -54,6 +54,7 @@ func (p *Plan) planOnWeft() error {
 	if onLAN(p.move.From.compared()) {
 		p.fixAddresses()
 	}
+	p.keepSourceAddresses()
 	if err := p.chooseEgress(); err != nil {
 		return err
 	}
@@ -99,6 +100,15 @@ func (n network) onDocker() network {
 	})
 	delete(to.Labels, addressesLabel)
 	return to
+}
+
+// keepSourceAddresses adds the options that replace the host's rules for SNAT, unless the user has typed them.
+func (p *Plan) keepSourceAddresses() {
+	options, notes := p.options.SourceOptions(p.name(), p.containers, p.move.Baseline.Networks, p.move.networksWith(p.move.To))
+	if !p.move.Changes.hasAny(slices.Collect(maps.Keys(options))...) {
+		maps.Copy(p.move.To.Options, options)
+		p.notes = append(p.notes, notes...)
+	}
 }
 
 // chooseEgress lets Docker publish the ports if a proxy reads them there. If that loses something, the user chooses.
