@@ -13,7 +13,8 @@ import (
 var checks = []func(Facts) []health.Finding{
 	checkUnread, checkPlugins, checkDriverRegistration, checkVersions, checkResources, checkStateFiles,
 	checkDamagedPlugins, checkDamagedForwardRules, checkSavedRulesets, checkUnfinishedMoves,
-	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkPoliciesByCommand, checkPolicyRules,
+	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkRuleEffects, checkUnreachedDrops,
+	checkPoliciesByCommand, checkPolicyRules,
 	checkLoopbackPorts, checkForwarding, checkIPv6Guard, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
 	checkFailedStarts, checkCrashes, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
 	checkMissingIPv6Leases, checkCutOffContainers, checkSidecars, checkResolvers, checkKernelVersion, checkUnknownPorts,

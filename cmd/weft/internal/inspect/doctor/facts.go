@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netmanager"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/portreader"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
 	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/internal/dhcp"
@@ -72,6 +73,8 @@ type Facts struct {
 	DamagedFirewalls []string
 	// savedRulesets lists the files of nft that have rules of weft's.
 	savedRulesets []savedRuleset
+	// firewall has the host's rules, if weft forwards packets for containers.
+	firewall *rulediff.Firewall
 	// Flushers lists the firewall configuration files that flush the whole ruleset on reload.
 	Flushers []string
 	Unread   []string // what could not be read, and why
@@ -152,6 +155,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	f.NoteUnread(err)
 	f.DamagedFirewalls = DamagedFirewallFiles(root)
 	f.readSavedRulesets(ctx, root)
+	f.readFirewall(ctx)
 	f.Flushers = flushingConfigs(root)
 	f.readNetworkManagers(root)
 	f.Mounts = f.mounts(root)

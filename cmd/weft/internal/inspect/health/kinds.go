@@ -55,6 +55,9 @@ const (
 	ForwardWasOpen    Code = "forward-was-open"
 	FirewallCloses    Code = "firewall-closes"
 	FirewallFlushes   Code = "firewall-flushes"
+	RuleBypassed      Code = "rule-bypassed"
+	RuleDiffers       Code = "rule-differs"
+	RuleUnreached     Code = "rule-unreached"
 	FirewallSaved     Code = "firewall-saved"
 	LinksManaged      Code = "links-managed"
 	ForeignAddress    Code = "foreign-address"
@@ -481,6 +484,21 @@ var kinds = map[Code]Kind{
 		Follows: "anyone who can reach this host can reach these ports, while the firewall decides about Docker's own ports; " +
 			"weft set HOST_FIREWALL=true prevents that on new networks",
 		Do: "weft network update NETWORK -o host_firewall=true",
+	},
+	RuleBypassed: {
+		Severity: Warning, Title: "a rule of the host closes less with weft than with Docker's bridge",
+		Follows: "connections pass that the rule was written to prevent",
+		Do:      "rewrite the rule: docs/firewall.md, Rules that work differently",
+	},
+	RuleDiffers: {
+		Severity: Note, Title: "a rule of the host has another effect with weft than with Docker's bridge",
+		Follows: "the rule may not do what it was written for",
+		Do:      "if that matters, rewrite the rule: docs/firewall.md, Rules that work differently",
+	},
+	RuleUnreached: {
+		Severity: Warning, Title: "a rule in DOCKER-USER is never reached",
+		Follows: "the packets that it should drop pass",
+		Do:      "put the rule and its exceptions into the chain FORWARD of the table mangle, which comes first",
 	},
 	FirewallOpen: {
 		Severity: Warning, Title: "a network leaves its ports to the host's firewall, which forwards by default",

@@ -1,0 +1,142 @@
+package doctor
+
+import (
+	"context"
+	"maps"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// readFirewall reads the rules that weft migrate reads too. Other checks report that root is missing.
+func (f *Facts) readFirewall(ctx context.Context) {
+	if !f.forwardsForContainers() || os.Geteuid() != 0 {
+		return
+	}
+	rules := hostrules.Read(ctx, true)
+	if rules.Unread != "" {
+		f.Unread = append(f.Unread, "read the host's firewall rules: "+rules.Unread)
+	}
+	f.firewall = rulediff.Parse(rules.Listings)
+}
+
+// ruleEffect is a rule that works differently on one or more networks.
+type ruleEffect struct {
+	rulediff.Difference
+	network status.Network // the first, or the first on which it opens something
+	names   []string
+}
+
+// checkRuleEffects reports once each rule of the host that has another effect than it would have with Docker's bridge.
+func checkRuleEffects(f Facts) (list []health.Finding) {
+	for _, e := range f.ruleEffects() {
+		code := health.RuleDiffers
+		if e.Opens && !e.MayBeIntended {
+			code = health.RuleBypassed
+		}
+		x := code.Of("rule `"+e.Rule+"`", "it %s", e.Explain(clipList(e.names))).About(e.network.ID)
+		if option, address, found := strings.Cut(e.Option, "="); found && len(e.names) == 1 {
+			x = x.Doing("%s", netchange.AdviceFor(f.Engine, e.network, netchange.Option(option, address)))
+		} else if e.Remedy() != "" {
+			x = x.Doing("%s", e.Remedy())
+		}
+		list = append(list, x)
+	}
+	return list
+}
+
+func (f Facts) ruleEffects() (list []ruleEffect) {
+	if f.firewall == nil || f.Engine == nil { // Only the engine has all options of a network.
+		return nil
+	}
+	for _, p := range f.Plugins {
+		for _, n := range p.Networks {
+			i := slices.IndexFunc(f.Engine.Networks, func(o engine.Network) bool { return o.ID == n.ID })
+			if i < 0 || !f.forwardsLikeDockersBridge(n, f.Engine.Networks[i]) {
+				continue
+			}
+			known := f.Engine.Networks[i]
+			for _, d := range f.firewall.Compare(f.bridgeNetwork(p, n, known)).Differences {
+				if !d.Intended {
+					list = addRuleEffect(list, ruleEffect{d, n, []string{known.Name}})
+				}
+			}
+		}
+	}
+	return list
+}
+
+// addRuleEffect keeps one effect for each rule. An opening replaces any other.
+func addRuleEffect(list []ruleEffect, e ruleEffect) []ruleEffect {
+	i := slices.IndexFunc(list, func(o ruleEffect) bool { return o.Rule == e.Rule })
+	switch {
+	case i < 0:
+		return append(list, e)
+	case e.Opens && !list[i].Opens:
+		list[i] = e
+	case e.Opens == list[i].Opens:
+		list[i].names = append(list[i].names, e.names...)
+	}
+	return list
+}
+
+// forwardsLikeDockersBridge reports whether the host is the gateway of a network, on a bridge that weft has made.
+func (f Facts) forwardsLikeDockersBridge(n status.Network, known engine.Network) bool {
+	ownBridge := slices.ContainsFunc(f.Host.Links, func(l link) bool { return l.Name == n.Link && l.Ours && l.Kind == "bridge" })
+	ownWayOut := known.Options["egress_allow"] != "" || strings.Contains(known.Options["egress"], ":") // as in container:NAME
+	return ownBridge && n.Egress == record.EgressDriver && n.Mode != record.ModeRouted && !ownWayOut
+}
+
+// bridgeNetwork describes a network, and the same one with Docker's driver.
+func (f Facts) bridgeNetwork(p Plugin, n status.Network, known engine.Network) rulediff.Network {
+	options := map[string]string{record.OptionHostFirewall: n.Options[record.OptionHostFirewall]} // It may come from a setting.
+	maps.Copy(options, known.Options)
+	bridge := rulediff.Bridge{Name: n.Link, Options: options}
+	described := rulediff.Network{Docker: bridge, Weft: bridge, NoProxy: f.EngineConfig.UserlandProxy.Off}
+	for _, subnet := range n.Subnets {
+		described.Subnets = append(described.Subnets, subnet.Pool)
+	}
+	for _, e := range p.Endpoints {
+		for _, port := range e.Ports {
+			if e.Network != n.ID {
+				continue
+			}
+			host, err := netip.ParseAddrPort(port.Host)
+			if err != nil { // In a routed gateway mode, clients use the container's address.
+				host = port.Container
+			}
+			for offset := range port.More + 1 {
+				described.Ports = append(described.Ports, rulediff.Port{
+					Protocol:  port.Proto,
+					Host:      netip.AddrPortFrom(host.Addr(), host.Port()+offset),
+					Container: netip.AddrPortFrom(port.Container.Addr(), port.Container.Port()+offset),
+				})
+			}
+		}
+	}
+	return described
+}
+
+// checkUnreachedDrops reports the rules in DOCKER-USER that another program's rules overtake, as those of tailscaled do.
+func checkUnreachedDrops(f Facts) (list []health.Finding) {
+	if f.firewall == nil {
+		return nil
+	}
+	for _, drop := range f.firewall.UnreachedDrops() {
+		x := health.RuleUnreached.Of("rule `"+drop.Rule+"`", "`%s` comes first, and accepts its packets", drop.Earlier)
+		if drop.Command != "" {
+			x = x.Doing("%s", drop.Command)
+		}
+		list = append(list, x)
+	}
+	return list
+}
