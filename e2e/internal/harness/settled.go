@@ -196,6 +196,12 @@ func (e *Engine) CheckIdle(tb testing.TB) {
 	e.checkRepaired(tb)
 }
 
+// Reconcile waits until every plugin of the host has adapted to the kernel's present state, such as a new rule in FORWARD.
+func (e *Engine) Reconcile(tb testing.TB) {
+	tb.Helper()
+	e.reconcileNow(tb)
+}
+
 // reconcileNow makes every plugin of the host reconcile now, and returns the start time.
 func (e *Engine) reconcileNow(tb testing.TB) (woken time.Time) {
 	tb.Helper()
