@@ -121,7 +121,7 @@ func (h installHost) firewallCmd(t *testing.T, args ...string) string {
 
 func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, installOverRelease, releasetest.Last, releasetest.FirstStable, releaseWithoutUpgrade)
+	releasetest.ForEach(t, installOverRelease, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable, releaseWithoutUpgrade)
 }
 
 func installOverRelease(t *testing.T, commit string) {
@@ -196,7 +196,7 @@ func TestInstallAddsManPagesAndCompletion(t *testing.T) {
 	h.Must(t, "rm", "-f", "web")
 	h.Must(t, "network", "rm", "net1")
 
-	earlier := releasetest.Bundle(t, releasetest.Last)
+	earlier := releasetest.Bundle(t, releasetest.SecondStable) // It has no man pages and no completion.
 	run(bin, "upgrade", earlier)
 	commandOutput(t, "diff", "-r", filepath.Join(earlier, "docs"), filepath.Join(h.Home(), "share/doc/weft/docs"))
 	if links := commandOutput(t, "find", h.Home(), "-xtype", "l"); links != "" {
@@ -214,7 +214,7 @@ func TestInstallAddsManPagesAndCompletion(t *testing.T) {
 func TestCommandOfEarlierReleaseUpgradesWithThisBundle(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "an upgrade by the command of an earlier release")
-	releasetest.ForEach(t, upgradeByEarlierCommand, releasetest.Last, releasetest.FirstStable)
+	releasetest.ForEach(t, upgradeByEarlierCommand, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable)
 }
 
 func upgradeByEarlierCommand(t *testing.T, commit string) {

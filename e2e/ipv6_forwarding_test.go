@@ -179,7 +179,7 @@ func TestIPv6ForwardingWithDockersNftablesBackend(t *testing.T) {
 }
 
 // releaseWithFixedIPv6Guard is the last release that turns IPv6 forwarding on with a 1.
-const releaseWithFixedIPv6Guard = "2f853fcc"
+const releaseWithFixedIPv6Guard = releasetest.SecondStable
 
 func TestIPv6ForwardingStaysGuardedThroughUpgradeAndDowngrade(t *testing.T) {
 	t.Parallel()

@@ -14,7 +14,7 @@ import (
 
 // releaseWithOpenLANPaths is the last release in which -p opened all ports of a LAN network to the host, and host access
 // let every interface past the rules in FORWARD.
-const releaseWithOpenLANPaths = "2f853fcc"
+const releaseWithOpenLANPaths = releasetest.SecondStable
 
 // allowRouteMoves allows the log lines of changes from or to such a release, on a host with one LAN container that has
 // published ports and no host access.

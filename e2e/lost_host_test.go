@@ -66,7 +66,7 @@ func TestHostFromBackupYieldsNewAddressToItsOwner(t *testing.T) {
 	c.runServer(t, "web", "blue")
 	c.returnFromBackup(t, "db", addressAfter(c.servers[0].address))
 
-	c.downgradeFirst(t, releasetest.Last)
+	c.downgradeFirst(t, releasetest.SecondStable)
 	next := c.two.Address(t, "db", "blue")
 	if harness.Suite.Version.Major >= 29 { // The boot stops db. Only these engines let weft keep its address for it.
 		next = addressAfter(next)

@@ -100,7 +100,7 @@ func TestNetworkUpdateStaysClosedAfterKillAtEveryStep(t *testing.T) {
 		t.Errorf("the policy from after the kill is lost: %s", options)
 	}
 
-	const releaseWithoutUpdate = "2f853fcc"
+	const releaseWithoutUpdate = releasetest.SecondStable
 	earlier := filepath.Join(h.e.Dir, "weft-1.1.0")
 	if _, err := harness.Output(exec.Command("cp", releasetest.Build(t, releaseWithoutUpdate), earlier)); err != nil {
 		t.Fatal(err)

@@ -74,7 +74,7 @@ func TestPublishedPortsServeContainersOnOtherBridges(t *testing.T) {
 }
 
 // releaseWithDirectReplies is the last release that masqueraded no client between its bridges.
-const releaseWithDirectReplies = "2f853fcc"
+const releaseWithDirectReplies = releasetest.SecondStable
 
 func TestUpgradeServesClientsOnSharedBridgeAndGoingBackKeepsNetworks(t *testing.T) {
 	t.Parallel()

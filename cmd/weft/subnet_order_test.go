@@ -46,7 +46,7 @@ func TestSettingsTakePrecedenceOverRareSubnets(t *testing.T) {
 // The earlier installation has no network at the upgrade, as after docker compose down.
 func TestUpgradeAndReinstallKeepOrderOfSubnets(t *testing.T) {
 	t.Parallel()
-	const releaseWithoutRareSubnets = "2f853fcc"
+	const releaseWithoutRareSubnets = releasetest.SecondStable
 	earlier := releasetest.Build(t, releaseWithoutRareSubnets)
 	ns, first := netnstest.New(t), t.TempDir()
 	cmd := servetest.ServeCommand(first)

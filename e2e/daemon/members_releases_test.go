@@ -123,13 +123,18 @@ func TestForgetAndLeaveBesideEarlierRelease(t *testing.T) {
 	old.grants("RequestAddress", `{"PoolID":"blocks=green,10.46.0.0/24"}`)
 }
 
-func TestHostGetsItsShareFromLastRelease(t *testing.T) {
+func TestHostGetsItsShareFromEarlierRelease(t *testing.T) {
 	t.Parallel()
-	last := releasetest.Build(t, releasetest.Last)
+	releasetest.ForEach(t, getShareFromRelease, releasetest.Last, releasetest.SecondStable)
+}
+
+func getShareFromRelease(t *testing.T, commit string) {
+	t.Helper()
+	earlier := releasetest.Build(t, commit)
 	lan := netnstest.Enter(t)
 	lan.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up")
 	old, current := newTokenHost(t, lan, 1), newTokenHost(t, lan, 2)
-	old.serve("old", last)
+	old.serve("old", earlier)
 	current.serve("current", servetest.Program, old.says("cluster token", "JOIN="))
 	const address = `{"PoolID":"blocks=blue,10.44.0.0/24"}`
 	for _, h := range []*tokenHost{old, current} {

@@ -15,7 +15,7 @@ import (
 )
 
 // releaseWithSocketNames learns the names for DNS only from the engine's socket.
-const releaseWithSocketNames = "2f853fcc"
+const releaseWithSocketNames = releasetest.SecondStable
 
 func TestNamesWithoutSocketResolveBesideEarlierRelease(t *testing.T) {
 	t.Parallel()

@@ -30,8 +30,8 @@ type engine interface {
 	inspect(name string) containerState
 
 	adminSocket() string
-	// installLastRelease replaces a plugin that has not been used yet.
-	installLastRelease()
+	// installRelease replaces a plugin that has not been used yet.
+	installRelease(commit string)
 	upgradePlugin()
 	killPlugin()
 	setPlugin()

@@ -76,7 +76,7 @@ var lanIncidents = []syntax{
 	{kind: leaseTaken, weight: 1, container: true},
 	// Only stories and openings have these. Each start without a server takes seconds, so an outage must end soon.
 	{kind: routerFull},
-	{kind: lastRelease},
+	{kind: lastRelease, options: []string{"", secondStable}},
 	{kind: upgrade},
 }
 

@@ -90,7 +90,7 @@ func (r *runner) playUnrefusable(e Event) {
 	case rename:
 		r.engine.rename(e.Container, otherName(e.Container))
 	case lastRelease:
-		r.engine.installLastRelease()
+		r.engine.installRelease(releaseCommits[e.Option])
 	case upgrade:
 		r.engine.upgradePlugin()
 	case cableOut:

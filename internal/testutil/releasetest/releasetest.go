@@ -25,8 +25,10 @@ import (
 )
 
 const (
-	// Last is the last release, 1.1.0. The source can have the same number, so tell them apart by the commit.
-	Last = "2f853fcc"
+	// Last is the last release, 1.2.0. The source can have the same number, so tell them apart by the commit.
+	Last = "e2dd924e"
+	// SecondStable is release 1.1.0.
+	SecondStable = "2f853fcc"
 	// FirstStable is release 1.0.0.
 	FirstStable = "0bd4ab39"
 	// OldestInCluster is the oldest release whose hosts work in one cluster with those of this source.
