@@ -4,10 +4,12 @@ package e2e
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/iptablestest"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
@@ -22,15 +24,20 @@ func newTransitHost(t *testing.T, config map[string]any) transitHost {
 	t.Helper()
 	h := transitHost{harness.NewEngine(t, config)}
 	h.setForwarding(t, "0")
+	h.addSecondLAN(t)
+	h.InstallPlugin(t)
+	return h
+}
+
+func (h transitHost) addSecondLAN(t *testing.T) {
+	t.Helper()
 	far := harness.NewMachine(t, "far", "")
 	h.Net(t, "ip", "link", "add", "lan1", "up", "type", "veth", "peer", "name", "lan0", "netns", far.PID())
 	h.Net(t, "sh", "-ec", "sysctl -qw net.ipv6.conf.lan1.accept_dad=0; ip addr add 2001:db8:9::1/64 dev lan1 nodad")
 	far.Net(t, "sh", "-ec", "ip link set lan0 up; ip addr add 2001:db8:9::9/64 dev lan0 nodad; ip route add default via 2001:db8:9::1")
 	far.Serve(t, "tcp:7000")
-	h.LAN.Client.Net(t, "ip", "route", "add", "2001:db8:9::/64", "via", harness.Host6)
+	h.LAN.Client.Net(t, "ip", "route", "replace", "2001:db8:9::/64", "via", harness.Host6)
 	h.Sees(t, h.Machine, transitServer, "far")
-	h.InstallPlugin(t)
-	return h
 }
 
 func (h transitHost) setForwarding(t *testing.T, value string) {
@@ -106,6 +113,108 @@ func TestIPv6ForwardingEndsWithContainersAndYieldsToRouter(t *testing.T) {
 	h.RemoveAll(t)
 	uninstall(t, h.Engine)
 	h.wantNoTransit(t, "after uninstall", "0")
+}
+
+// wantRouter checks that the host routes between its LANs with the administrator's 2, and that weft claims nothing.
+func (h transitHost) wantRouter(t *testing.T, when string) {
+	t.Helper()
+	if got := strings.TrimSpace(h.Net(t, "sysctl", "-n", "net.ipv6.conf.all.forwarding")); got != "2" {
+		t.Fatalf("%s: net.ipv6.conf.all.forwarding is %s, want 2", when, got)
+	}
+	h.Sees(t, h.LAN.Client, transitServer, "far")
+	for _, command := range []string{"status", "doctor"} {
+		out, _ := h.AsUser(harness.Suite.Weft, command) // Both fail while the plugin is stopped.
+		if strings.Contains(out, "forwarding") {
+			t.Errorf("%s: weft %s says:\n%s", when, command, out)
+		}
+	}
+}
+
+func TestAdministratorsIPv6ForwardingOf2IsLeftAlone(t *testing.T) {
+	t.Parallel()
+	// With ip6tables, engines before 28 set the policy DROP at every start, and no host could be a router.
+	installer := newInstallHost(t, map[string]any{"ip6tables": harness.Suite.Version.Major >= 28})
+	h := transitHost{installer.Engine}
+	h.setForwarding(t, "2")
+	h.addSecondLAN(t)
+	installer.prints(t, "install", "Plugin weft:latest runs")
+	h.CheckIdle(t)
+	h.wantRouter(t, "without a network")
+
+	h.startWeb(t)
+	h.wantRouter(t, "with a container")
+	h.RemoveAll(t)
+	h.CheckIdle(t)
+	h.wantRouter(t, "after the last container")
+	h.Must(t, "plugin", "disable", "-f", h.Plugin)
+	h.wantRouter(t, "while the plugin is stopped")
+	installer.prints(t, "uninstall --all", "+ docker plugin rm")
+	h.wantRouter(t, "after uninstall")
+}
+
+func TestSavedRulesetDoesNotClaimAdministratorsIPv6Forwarding(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "a router that boots with a saved guard")
+	nft := filepath.Join(iptablestest.Programs(t, iptablestest.Stable), "nft")
+	h := newTransitHost(t, map[string]any{"ip6tables": harness.Suite.Version.Major >= 28})
+	h.Nft = nft // An older one crashes on the sets that this one loads.
+	h.startWeb(t)
+	file := filepath.Join(t.TempDir(), "nftables.conf")
+	h.Net(t, "sh", "-ec", `"$0" list ruleset >"$1"; grep -A2 'set yielding' "$1" | grep ipv6`, nft, file)
+	h.RebootAfter(t, func() {
+		h.setForwarding(t, "2")
+		h.Net(t, nft, "-f", file)
+	})
+	h.WaitPlugin(t)
+	h.addSecondLAN(t)
+	h.CheckIdle(t)
+	h.wantRouter(t, "after the boot")
+	h.Must(t, "start", "web")
+	h.wantRouter(t, "with a container")
+	h.RemoveAll(t)
+	h.CheckIdle(t)
+	h.wantRouter(t, "after the last container")
+}
+
+// releaseWithUnsignedIPv6Forwarding turns IPv6 forwarding on with a 2, which only its set yielding proves to be weft's.
+const releaseWithUnsignedIPv6Forwarding = "e2dd924e"
+
+func TestUnsignedIPv6ForwardingStaysGuardedAndEndsAfterUpgrade(t *testing.T) {
+	t.Parallel()
+	earlier := releasetest.Bundle(t, releaseWithUnsignedIPv6Forwarding)
+	h := newTransitHost(t, nil)
+	replacePluginFiles(t, h.Engine, earlier)
+	h.startWeb(t)
+	h.changeRelease(t, "upgrade", harness.Suite.Bundle, "2")
+	h.Must(t, "stop", "web")
+	h.CheckIdle(t)
+	h.wantNoTransit(t, "after the last container", "0")
+	if !harness.Nightly(t.Name() + ": a flush while the plugin is stopped, and going back") {
+		return
+	}
+
+	h.Must(t, "start", "web")
+	h.Allow("restored: ", 0, 50, "the test flushes the firewall")
+	h.Must(t, "plugin", "disable", "-f", h.Plugin)
+	h.Net(t, "nft", "delete", "table", "inet", "weft")
+	h.Must(t, "plugin", "enable", h.Plugin)
+	h.WaitPlugin(t)
+	h.CheckIdle(t)
+	h.wantNoTransit(t, "after a flush", "2")
+	h.changeRelease(t, "going back", earlier, "2")
+	h.RemoveAll(t)
+	h.CheckIdle(t)
+	h.wantNoTransit(t, "after the last container of the earlier release", "0")
+}
+
+// changeRelease replaces the plugin under a connection to web, and checks that the host does not become a router.
+func (h transitHost) changeRelease(t *testing.T, what, bundle, value string) {
+	t.Helper()
+	stream := harness.StartStream(t, h.LAN.Client, "["+harness.Host6+"]:8080")
+	replacePluginFiles(t, h.Engine, bundle)
+	h.CheckIdle(t)
+	stream.Finish(t, what)
+	h.wantNoTransit(t, what, value)
 }
 
 func TestIPv6ForwardingSurvivesLiveRestoreAndPassesToDocker(t *testing.T) {
@@ -185,25 +294,17 @@ func TestIPv6ForwardingStaysGuardedThroughUpgradeAndDowngrade(t *testing.T) {
 	t.Parallel()
 	earlier := releasetest.Bundle(t, releaseWithFixedIPv6Guard)
 	h := newTransitHost(t, nil)
-	change := func(what, bundle, value string) {
-		t.Helper()
-		stream := harness.StartStream(t, h.LAN.Client, "["+harness.Host6+"]:8080")
-		replacePluginFiles(t, h.Engine, bundle)
-		h.CheckIdle(t)
-		stream.Finish(t, what)
-		h.wantNoTransit(t, what, value)
-	}
 	replacePluginFiles(t, h.Engine, earlier)
 	h.startWeb(t)
-	change("upgrade", harness.Suite.Bundle, "1")
+	h.changeRelease(t, "upgrade", harness.Suite.Bundle, "1")
 	weftSays(t, h.Engine, "doctor", "sysctl -w net.ipv6.conf.all.forwarding=0")
 
 	h.Allow("forwarding", 1, 5, "the test follows doctor's advice")
 	h.setForwarding(t, "0")
 	h.CheckIdle(t)
 	h.wantWebReached(t)
-	change("going back", earlier, "2")
-	change("second upgrade", harness.Suite.Bundle, "2")
+	h.changeRelease(t, "going back", earlier, "2")
+	h.changeRelease(t, "second upgrade", harness.Suite.Bundle, "2")
 	h.RemoveAll(t)
 	h.CheckClean(t)
 	h.wantNoTransit(t, "after the last container", "0")

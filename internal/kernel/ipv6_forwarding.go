@@ -18,7 +18,7 @@ type ipv6Guard []datapath.Set
 
 var (
 	noGuard = ipv6Guard{}
-	// yieldingGuard belongs to the sysctl's value 2. It ends when somebody writes another value.
+	// yieldingGuard belongs to a 2 that weft wrote. It ends when somebody else writes the sysctl.
 	yieldingGuard = ipv6Guard{ruleset.SetGuard, ruleset.SetYielding}
 	// fixedGuard belongs to a 1 that weft wrote, in release 1.1.0 or because of Config.Unguarded. Others may have written
 	// 1 since, so forwarding stays on. As for IPv4, it becomes liftedGuard while no container needs forwarding.
@@ -28,24 +28,24 @@ var (
 
 // ensureIPv6ForwardingLocked turns on IPv6 forwarding if it is off, and guards it if it is weft's.
 func (k *Kernel) ensureIPv6ForwardingLocked(ctx context.Context, d *datapath.Done) error {
-	value, err := k.sysctl.IPv6Forwarding()
+	state, err := k.sysctl.IPv6Forwarding()
 	if err != nil {
 		return err
 	}
-	if value != sysctl.ForwardingOff {
-		return k.followIPv6ForwardingLocked(ctx, value, true, d)
+	if state.All != sysctl.ForwardingOff {
+		return k.followIPv6ForwardingLocked(ctx, state, true, d)
 	}
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("switch IPv6 forwarding on: %w", err)
 	}
-	guard, on := yieldingGuard, sysctl.ForwardingForContainers
+	guard := yieldingGuard
 	if k.unguarded {
-		guard, on = noGuard, sysctl.ForwardingForAll
+		guard = noGuard
 	}
 	if err := k.setIPv6GuardLocked(ctx, guard); err != nil {
 		return err
 	}
-	if err := k.sysctl.SwapIPv6Forwarding(sysctl.ForwardingOff, on, d); err != nil {
+	if err := k.startIPv6ForwardingLocked(d); err != nil {
 		undo, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
 		return errors.Join(fmt.Errorf("switch IPv6 forwarding on: %w", err), k.removeGuardIfIPv6OffLocked(undo))
@@ -53,14 +53,58 @@ func (k *Kernel) ensureIPv6ForwardingLocked(ctx context.Context, d *datapath.Don
 	return nil
 }
 
-// followIPv6ForwardingLocked makes the guard match the value of the sysctl. needed says whether a container of this
-// instance needs forwarding.
-func (k *Kernel) followIPv6ForwardingLocked(ctx context.Context, value sysctl.Forwarding, needed bool, d *datapath.Done) error {
+// startIPv6ForwardingLocked turns on IPv6 forwarding if it is off. The guard must be in place.
+func (k *Kernel) startIPv6ForwardingLocked(d *datapath.Done) error {
+	if k.unguarded {
+		return k.sysctl.SwapIPv6Forwarding(sysctl.ForwardingOff, sysctl.ForwardingForAll, d)
+	}
+	k.sawSignature = false
+	if err := k.sysctl.SwapIPv6Forwarding(sysctl.ForwardingOff, sysctl.ForwardingForContainers, d); err != nil {
+		return err
+	}
+	return k.signIPv6ForwardingLocked(d)
+}
+
+// ownsIPv6ForwardingLocked reports whether weft has turned IPv6 forwarding on. Others write 2 as well, so that takes a
+// second proof: the signature, or the set yielding for a 2 that release 1.2.0 or a crash has left unsigned.
+func (k *Kernel) ownsIPv6ForwardingLocked(state sysctl.IPv6State) bool {
+	if state.Signed() {
+		return true
+	}
+	overwritten := k.sawSignature && state.Copied()
+	return state.All == sysctl.ForwardingForContainers && k.hasIPv6(ruleset.SetYielding) && !overwritten
+}
+
+// keepIPv6SignatureLocked signs weft's own forwarding if the signature is missing.
+func (k *Kernel) keepIPv6SignatureLocked(state sysctl.IPv6State, d *datapath.Done) error {
+	if !state.Signed() {
+		return k.signIPv6ForwardingLocked(d)
+	}
+	k.sawSignature = true
+	return nil
+}
+
+func (k *Kernel) signIPv6ForwardingLocked(d *datapath.Done) error {
+	if err := k.sysctl.SignIPv6Forwarding(d); err != nil {
+		return err
+	}
+	k.sawSignature = true
+	return nil
+}
+
+// followIPv6ForwardingLocked makes the guard match the sysctls. needed says whether a container of this instance needs
+// forwarding.
+func (k *Kernel) followIPv6ForwardingLocked(ctx context.Context, state sysctl.IPv6State, needed bool, d *datapath.Done) error {
+	value := state.All
+	ours := k.ownsIPv6ForwardingLocked(state)
 	guarded := k.hasIPv6(ruleset.SetGuard)
 	switch {
-	case value == sysctl.ForwardingForContainers && !k.unguarded:
-		return k.setIPv6GuardLocked(ctx, yieldingGuard)
-	case value == sysctl.ForwardingForContainers && (needed || guarded):
+	case ours && !k.unguarded:
+		if err := k.setIPv6GuardLocked(ctx, yieldingGuard); err != nil {
+			return err
+		}
+		return k.keepIPv6SignatureLocked(state, d)
+	case ours && (needed || guarded):
 		// Take over like any router, so that neither another instance nor Uninstall turns forwarding off.
 		if err := k.setIPv6GuardLocked(ctx, liftedGuard); err != nil {
 			return err
@@ -80,11 +124,11 @@ func (k *Kernel) followIPv6ForwardingLocked(ctx context.Context, value sysctl.Fo
 
 // releaseIPv6ForwardingLocked is the part of LiftGuard for IPv6.
 func (k *Kernel) releaseIPv6ForwardingLocked(ctx context.Context, needed func() (v4, v6 bool)) error {
-	value, err := k.sysctl.IPv6Forwarding()
+	state, err := k.sysctl.IPv6Forwarding()
 	if err != nil {
 		return err
 	}
-	ours := value == sysctl.ForwardingForContainers
+	ours := k.ownsIPv6ForwardingLocked(state)
 	if !ours && !k.hasIPv6(ruleset.SetGuard) {
 		return nil // most hosts have no guard, so skip the call of needed
 	}
@@ -95,13 +139,13 @@ func (k *Kernel) releaseIPv6ForwardingLocked(ctx context.Context, needed func() 
 		}
 	}()
 	_, need := needed()
-	if err := k.followIPv6ForwardingLocked(ctx, value, need, &d); err != nil {
+	if err := k.followIPv6ForwardingLocked(ctx, state, need, &d); err != nil {
 		return err
 	}
 	if !ours || need || k.unguarded {
 		return nil
 	}
-	users, err := k.endIPv6Forwarding(ctx, &d)
+	users, err := k.endIPv6ForwardingLocked(ctx, &d)
 	if err != nil {
 		return err
 	}
@@ -111,9 +155,9 @@ func (k *Kernel) releaseIPv6ForwardingLocked(ctx context.Context, needed func() 
 	return k.removeGuardIfIPv6OffLocked(ctx)
 }
 
-// endIPv6Forwarding turns off the IPv6 forwarding that weft turned on. If containers still need it, it returns their
-// links instead.
-func (k *Kernel) endIPv6Forwarding(ctx context.Context, d *datapath.Done) (users []string, err error) {
+// endIPv6ForwardingLocked turns off the IPv6 forwarding that weft turned on. If containers still need it, it returns
+// their links instead.
+func (k *Kernel) endIPv6ForwardingLocked(ctx context.Context, d *datapath.Done) (users []string, err error) {
 	users, err = k.ipv6ContainerLinks(ctx)
 	if err != nil || len(users) > 0 {
 		return users, err
@@ -127,17 +171,23 @@ func (k *Kernel) endIPv6Forwarding(ctx context.Context, d *datapath.Done) (users
 	if err != nil || len(users) == 0 {
 		return nil, err
 	}
-	return users, k.sysctl.SwapIPv6Forwarding(sysctl.ForwardingOff, sysctl.ForwardingForContainers, d)
+	return users, k.startIPv6ForwardingLocked(d)
 }
 
 // uninstallIPv6Forwarding turns off the IPv6 forwarding that weft turned on, and reports whether it did. It warns if
 // forwarding must stay on, and no other instance is left to guard it.
 func (k *Kernel) uninstallIPv6Forwarding(ctx context.Context) (ended bool, err error) {
-	value, err := k.sysctl.IPv6Forwarding()
-	if err != nil || value != sysctl.ForwardingForContainers {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	state, err := k.sysctl.IPv6Forwarding()
+	if err != nil || !k.ownsIPv6ForwardingLocked(state) {
 		return false, err
 	}
-	users, err := k.endIPv6Forwarding(ctx, &datapath.Done{})
+	var d datapath.Done
+	if err := k.keepIPv6SignatureLocked(state, &d); err != nil { // The set yielding is about to go.
+		return false, err
+	}
+	users, err := k.endIPv6ForwardingLocked(ctx, &d)
 	if err != nil {
 		return false, err
 	}
@@ -153,8 +203,8 @@ func (k *Kernel) uninstallIPv6Forwarding(ctx context.Context) (ended bool, err e
 }
 
 func (k *Kernel) removeGuardIfIPv6OffLocked(ctx context.Context) error {
-	value, err := k.sysctl.IPv6Forwarding()
-	if err != nil || value != sysctl.ForwardingOff {
+	state, err := k.sysctl.IPv6Forwarding()
+	if err != nil || state.All != sysctl.ForwardingOff {
 		return err
 	}
 	return k.setIPv6GuardLocked(ctx, noGuard)

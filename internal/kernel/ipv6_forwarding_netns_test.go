@@ -120,34 +120,123 @@ func TestInternalNetworkDoesNotKeepIPv6ForwardingOn(t *testing.T) {
 }
 
 func TestIPv6ForwardingOfRouterIsLeftAlone(t *testing.T) {
-	for name, begin := range map[string]func(*forwardingHost){
-		"earlier": func(h *forwardingHost) {
-			h.set("all.forwarding=1")
-			h.turnOn()
-		},
-		"later": func(h *forwardingHost) {
-			h.turnOn()
-			h.set("all.forwarding=1")
-		},
-		"while the plugin is stopped": func(h *forwardingHost) {
-			h.turnOn()
-			h.set("all.forwarding=1")
-			h.restart()
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			h := newForwardingHost(t)
-			begin(h)
-			h.reconcile(true)
-			h.want("with a container", "1", false)
+	for name, c := range map[string]struct {
+		values []string
+		begin  func(h *forwardingHost, setting string)
+	}{
+		"before the installation": {[]string{"1", "2"}, func(h *forwardingHost, setting string) {
+			h.set(setting)
 			h.reconcile(false)
-			h.want("without containers", "1", false)
+		}},
+		"before the first container": {[]string{"1", "2"}, func(h *forwardingHost, setting string) {
+			h.set(setting)
 			h.turnOn()
-			h.want("with the next container", "1", false)
-			h.uninstall()
-			h.want("uninstalled", "1", false)
-		})
+		}},
+		"with FORWARD_GUARD=off": {[]string{"1", "2"}, func(h *forwardingHost, setting string) {
+			h.set(setting)
+			h.k.unguarded = true
+			h.turnOn()
+		}},
+		"under a container": {[]string{"1", "2"}, func(h *forwardingHost, setting string) {
+			h.turnOn()
+			h.set(setting)
+		}},
+		"under containers of two instances": {[]string{"1", "2"}, func(h *forwardingHost, setting string) {
+			other := h.instance("global")
+			other.turnOn()
+			h.turnOn()
+			h.set(setting)
+			other.reconcile(true)
+		}},
+		"after the last container": {[]string{"1", "2"}, func(h *forwardingHost, setting string) {
+			h.turnOn()
+			h.reconcile(false)
+			h.restart()
+			h.set(setting)
+		}},
+		"while the plugin is stopped": {[]string{"1"}, func(h *forwardingHost, setting string) {
+			h.turnOn()
+			h.set(setting)
+			h.restart()
+		}},
+	} {
+		for _, value := range c.values {
+			t.Run(value+" "+name, func(t *testing.T) {
+				h := newForwardingHost(t)
+				c.begin(h, "all.forwarding="+value)
+				h.reconcile(true)
+				h.want("with a container", value, false)
+				h.reconcile(false)
+				h.want("without containers", value, false)
+				h.turnOn()
+				h.want("with the next container", value, false)
+				if out := h.uninstall(); strings.Contains(out, "IPv6 forwarding") {
+					t.Errorf("uninstall said:\n%s", out)
+				}
+				h.want("uninstalled", value, false)
+				h.wantSetting("uninstalled", "lo.forwarding", value)
+			})
+		}
 	}
+}
+
+// leaveUnsigned leaves the guard and a value without the signature, as release 1.2.0 or a crash does.
+func (h *forwardingHost) leaveUnsigned(value string) {
+	h.t.Helper()
+	if err := h.k.writeIPv6GuardLocked(h.t.Context(), yieldingGuard); err != nil {
+		h.t.Fatal(err)
+	}
+	h.set("all.forwarding=" + value)
+	h.restart()
+}
+
+func TestUnsignedIPv6ForwardingWithYieldingGuardIsWefts(t *testing.T) {
+	h := newForwardingHost(t)
+	h.leaveUnsigned("2")
+	h.reconcile(true)
+	h.want("with a container", "2", true)
+	h.Exec("nft", "flush", "ruleset")
+	h.restart()
+	h.reconcile(true)
+	h.want("after a flush", "2", true)
+	h.reconcile(false)
+	h.want("without containers", "0", false)
+	h.wantSetting("without containers", "lo.forwarding", "0")
+
+	h.leaveUnsigned("2")
+	h.uninstall()
+	h.want("uninstalled", "0", false)
+}
+
+func TestGuardWithoutIPv6ForwardingProvesNothingLater(t *testing.T) {
+	h := newForwardingHost(t)
+	h.leaveUnsigned("0")
+	h.reconcile(false)
+	h.want("after a crash before the write", "0", false)
+	h.set("all.forwarding=2")
+	h.reconcile(false)
+	h.want("as a router", "2", false)
+}
+
+func TestUninstallPassesUnsignedIPv6ForwardingToAnotherInstance(t *testing.T) {
+	h := newForwardingHost(t)
+	h.leaveUnsigned("2")
+	other := h.instance("global")
+	ensure(t, other.k, network())
+	h.uninstall()
+	other.reconcile(true)
+	other.want("with a container", "2", true)
+}
+
+func TestIPv6ForwardingStaysWeftsIfOnlyLoopbackIsChanged(t *testing.T) {
+	h := newForwardingHost(t)
+	h.turnOn()
+	h.set("lo.forwarding=0")
+	h.reconcile(true)
+	h.want("with a container", "2", true)
+	h.Exec("nft", "flush", "ruleset")
+	h.uninstall()
+	h.want("uninstalled after a flush", "0", false)
 }
 
 func TestIPv6ForwardingGuardFollowsSysctlAfterRestart(t *testing.T) {

@@ -81,6 +81,8 @@ type Kernel struct {
 
 	mu      sync.Mutex // mu is held while forwarding is switched on or off, or its guard or uplinks change
 	uplinks []string   // the uplinks that were last written to the firewall
+	// sawSignature is set once weft's 2 in the sysctl of IPv6 forwarding has been signed. An unsigned 2 is then somebody else's.
+	sawSignature bool
 
 	clientLinksMu sync.Mutex // clientLinksMu keeps an older list of links from replacing a newer one
 }

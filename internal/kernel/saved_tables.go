@@ -7,7 +7,6 @@ import (
 
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
 	"github.com/weftnet/weft/internal/kernel/rtnl"
-	"github.com/weftnet/weft/internal/kernel/sysctl"
 )
 
 // DropSavedGuard is for the first start after a boot, before Renew. A guard then comes from a saved firewall, and does
@@ -25,11 +24,11 @@ func (k *Kernel) DropSavedGuard(ctx context.Context) error {
 	if used, err := k.hasLinks(ctx); err != nil || used {
 		return err
 	}
-	value, err := k.sysctl.IPv6Forwarding()
+	state, err := k.sysctl.IPv6Forwarding()
 	if err != nil {
 		return err
 	}
-	if guard6 && value == sysctl.ForwardingForContainers { // Some instance has turned it on, so this guard is due.
+	if guard6 && state.Signed() { // Some instance has turned it on in this boot, so this guard is due.
 		return k.firewall.SetFamilies(ctx, ruleset.SetGuard, false, true)
 	}
 	k.log.Info("deleting the forwarding guard and the nft tables that a saved firewall has loaded")

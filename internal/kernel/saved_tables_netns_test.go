@@ -16,16 +16,22 @@ const savedTable = `table inet weft {
 func TestSavedGuardIsDroppedAndDueGuardStays(t *testing.T) {
 	for name, x := range map[string]struct {
 		value          string
+		byOther        bool // another instance has turned IPv6 forwarding on
 		links          datapath.State
 		guard4, guard6 bool
 	}{
 		"router":                           {value: "1"},
-		"turned on by another instance":    {value: "2", guard6: true},
+		"turned on by another instance":    {value: "2", byOther: true, guard6: true},
 		"run in this boot with no boot ID": {value: "1", links: network(), guard4: true, guard6: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newForwardingHost(t)
-			h.Exec("sysctl", "-qw", "net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding="+x.value)
+			h.Exec("sysctl", "-qw", "net.ipv4.ip_forward=1")
+			if x.byOther {
+				h.instance("global").turnOn()
+			} else {
+				h.set("all.forwarding=" + x.value)
+			}
 			ensure(t, h.k, x.links)
 			h.Exec("nft", "flush ruleset; "+savedTable)
 			h.restart()
@@ -41,6 +47,18 @@ func TestSavedGuardIsDroppedAndDueGuardStays(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestSavedYieldingGuardDoesNotClaimIPv6ForwardingOfRouter(t *testing.T) {
+	h := newForwardingHost(t)
+	h.leaveUnsigned("2") // A boot with a saved firewall leaves the same.
+	if err := h.k.DropSavedGuard(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	h.reconcile(false)
+	h.want("after the boot", "2", false)
+	h.turnOn()
+	h.want("with a container", "2", false)
 }
 
 func TestPluginWithoutTablesAdoptsNothingFromReload(t *testing.T) {

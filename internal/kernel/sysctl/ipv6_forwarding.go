@@ -11,7 +11,7 @@ import (
 )
 
 // Forwarding is a value of net.ipv6.conf.all.forwarding. Linux forwards with any value but 0, and returns the value as
-// it was written. Other programs write 1, so the value shows who has turned forwarding on.
+// it was written. Most programs write 1, but some recipes for routers write 2, like weft.
 //
 // Upstream: seen on Linux 7.3.
 type Forwarding string
@@ -26,13 +26,56 @@ const (
 // ipv6Conf has a directory for each interface with IPv6, and the directories all and default.
 const ipv6Conf = "net/ipv6/conf"
 
-// IPv6Forwarding reads net.ipv6.conf.all.forwarding. On a kernel without IPv6, forwarding is off.
-func (s *Settings) IPv6Forwarding() (Forwarding, error) {
-	value, err := s.get(Forward6)
+// weft signs its 2 with a value of net.ipv6.conf.lo.forwarding, which affects no packet. The signature outlasts a flush of
+// the firewall, but neither a boot nor the next write of all/forwarding, which Linux copies to lo even if it is the same.
+//
+// Upstream: seen on Linux 7.3.
+const (
+	loopbackForwarding            = ipv6Conf + "/lo/forwarding"
+	signature          Forwarding = "2003134068" // "weft" in ASCII
+)
+
+// IPv6State has the forwarding sysctls that show who has turned IPv6 forwarding on.
+type IPv6State struct {
+	All      Forwarding // net.ipv6.conf.all.forwarding
+	loopback Forwarding
+}
+
+// Signed reports whether forwarding is on for containers, with weft's signature.
+func (s IPv6State) Signed() bool { return s.All == ForwardingForContainers && s.loopback == signature }
+
+// Copied reports whether lo has the value that Linux copies to it with each write of all/forwarding.
+func (s IPv6State) Copied() bool { return s.loopback == s.All }
+
+// IPv6Forwarding reads the state of IPv6 forwarding. On a kernel without IPv6, forwarding is off.
+func (s *Settings) IPv6Forwarding() (IPv6State, error) {
+	all, allErr := s.forwarding(Forward6)
+	loopback, loopbackErr := s.forwarding(loopbackForwarding)
+	return IPv6State{All: all, loopback: loopback}, errors.Join(allErr, loopbackErr)
+}
+
+func (s *Settings) forwarding(name string) (Forwarding, error) {
+	value, err := s.get(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return ForwardingOff, nil
 	}
 	return Forwarding(value), err
+}
+
+// SignIPv6Forwarding adds weft's signature, unless net.ipv6.conf.all.forwarding is no longer 2. The host keeps the routers
+// that it has learned.
+func (s *Settings) SignIPv6Forwarding(d *datapath.Done) error {
+	if err := s.keepRouters(d); err != nil {
+		return err
+	}
+	if now, err := s.forwarding(Forward6); err != nil || now != ForwardingForContainers {
+		return err
+	}
+	_, err := s.Set(loopbackForwarding, string(signature))
+	if errors.Is(err, fs.ErrNotExist) { // lo can be renamed.
+		return nil
+	}
+	return err
 }
 
 // SwapIPv6Forwarding changes net.ipv6.conf.all.forwarding, unless it no longer has the value from. The host keeps the
@@ -48,7 +91,7 @@ func (s *Settings) SwapIPv6Forwarding(from, to Forwarding, d *datapath.Done) err
 			return err
 		}
 	}
-	if now, err := s.IPv6Forwarding(); err != nil || now != from {
+	if now, err := s.forwarding(Forward6); err != nil || now != from {
 		return err
 	}
 	if _, err := s.Set(Forward6, string(to)); err != nil {

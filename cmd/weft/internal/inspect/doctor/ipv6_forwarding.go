@@ -7,10 +7,10 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 )
 
-// checkIPv6Guard checks that IPv6 forwarding has weft's guard exactly while the sysctl says that it is weft's.
+// checkIPv6Guard checks that IPv6 forwarding has weft's guard exactly while the sysctls say that it is weft's.
 func checkIPv6Guard(f Facts) []health.Finding {
 	guarded := slices.ContainsFunc(f.Plugins, func(p Plugin) bool { return slices.Contains(p.Guard, "ipv6") })
-	if guarded && f.Host.Forward6 && !f.Host.Forward6ByWeft {
+	if guarded && f.Host.Forward6ForAll {
 		return []health.Finding{health.ForwardingGuarded.Of("IPv6", "net.ipv6.conf.all.forwarding is 1, which weft or a router may have set")}
 	}
 	// A stopped plugin reports no guard, but leaves it in its table.

@@ -19,3 +19,20 @@ func TestIPv6ForwardingWithoutWeftsTableIsALeftover(t *testing.T) {
 		}
 	}
 }
+
+func TestIPv6GuardIsNotedOnlyIfWeftCannotTurnForwardingOff(t *testing.T) {
+	for name, c := range map[string]struct {
+		host hostinfo.Host
+		want int
+	}{
+		"the 1 of release 1.1.0":          {hostinfo.Host{Forward6: true, Forward6ForAll: true}, 1},
+		"the unsigned 2 of release 1.2.0": {hostinfo.Host{Forward6: true}, 0},
+		"a signed 2":                      {hostinfo.Host{Forward6: true, Forward6ByWeft: true}, 0},
+	} {
+		f := Facts{Host: c.host, Plugins: []Plugin{{}}}
+		f.Plugins[0].Guard = []string{"ipv6"}
+		if list := checkIPv6Guard(f); len(list) != c.want {
+			t.Errorf("with %s: found %v", name, list)
+		}
+	}
+}

@@ -38,8 +38,8 @@ type Host struct {
 	Tables []string // the nftables tables of all weft instances, such as "inet weft"
 	// Forward4 and Forward6 are the IP forwarding sysctls.
 	Forward4, Forward6 bool
-	// Forward6ByWeft is set if the sysctl for IPv6 has the value that only weft writes.
-	Forward6ByWeft bool
+	// Forward6ForAll is set if the sysctl for IPv6 is 1, and Forward6ByWeft if it is 2 and has weft's signature.
+	Forward6ForAll, Forward6ByWeft bool
 	// BridgeFilter is set if packets between the ports of one bridge pass FORWARD too.
 	BridgeFilter bool
 	Lacks        []Feature     // the features that the kernel lacks
@@ -92,7 +92,8 @@ func Read(ctx context.Context, log logrus.FieldLogger, sys string) (h Host, err 
 	}
 	forwarding, err := s.IPv6Forwarding()
 	errs = append(errs, err)
-	h.Forward6ByWeft = forwarding == sysctl.ForwardingForContainers
+	h.Forward6ForAll = forwarding.All == sysctl.ForwardingForAll
+	h.Forward6ByWeft = forwarding.Signed()
 	h.TooOldFor = UnmetRequirements()
 	h.Lacks, err = missingFeatures(log)
 	return h, errors.Join(append(errs, err)...)
