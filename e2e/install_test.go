@@ -223,7 +223,9 @@ func upgradeByEarlierCommand(t *testing.T, commit string) {
 	h := newInstallHost(t, nil)
 	runScript(t, h.Engine, h.busEnv()+" "+earlier+" install")
 	runScript(t, h.Engine, "weft upgrade "+harness.Suite.Bundle)
-	h.prints(t, "install", "+ # copy the manual to ")
+	if commit == releasetest.FirstStable || commit == releasetest.SecondStable { // Their upgrade leaves the manual as it is.
+		h.prints(t, "install", "+ # copy the manual to ")
+	}
 	h.wantManual(t)
 }
 
