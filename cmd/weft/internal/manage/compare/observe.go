@@ -15,6 +15,8 @@ type Baseline struct {
 	Networks  Networks               `json:"networks,omitempty"`
 	Replicas  map[string]Observation `json:"replicas,omitempty"`
 	Announced []string               `json:"announced,omitempty"` // the IDs of the changes that the user has read
+
+	HostRoutes []HostRoute `json:"hostRoutes,omitempty"`
 }
 
 // Announce records that the user has read a change.

@@ -41,6 +41,7 @@ func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Co
 			sc.engineChanges(containers, before, after))
 		p.Notes = sc.unknownPorts(before, after, major)
 	}
+	p.Changes = append(p.Changes, sc.hostRouteChanges(ctx, b, containers, before, after)...)
 	for _, c := range p.Changes {
 		b.Announce(c)
 		if !slices.Contains(p.Notes, c.String()) { // Replicas have the same changes.
