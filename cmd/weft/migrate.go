@@ -107,6 +107,11 @@ the network further options.`,
 		defer plan.Close()
 		p.printMigration(plan.Describe())
 		runner := newRunner()
+		if !runner.DryRun {
+			if err := p.confirmGrants(c.Context(), plan.Grants(), *yes); err != nil {
+				return err
+			}
+		}
 		if plan.Opens() && !runner.DryRun {
 			if err := p.confirmOpening(c.Context(), *yes); err != nil {
 				return err
@@ -119,6 +124,9 @@ the network further options.`,
 		}
 		report, err := plan.Run(c.Context(), runner)
 		p.printMigration(report)
+		if !runner.DryRun {
+			p.printMigration(plan.LostRoutes(context.WithoutCancel(c.Context())))
+		}
 		if err == nil && !o.Undo && !runner.DryRun {
 			recordMigration(c.Context(), o.Docker, plan, o.Driver)
 		}

@@ -85,6 +85,11 @@ func (p program) migrateNetwork(ctx context.Context, r moveRequest, o migrate.Op
 	if plan.Empty() {
 		return nil
 	}
+	if !runner.DryRun {
+		if err := p.confirmGrants(ctx, plan.Grants(), r.yes); err != nil {
+			return err
+		}
+	}
 	if plan.Opens() && !runner.DryRun {
 		if err := p.confirmOpening(ctx, r.yes); err != nil {
 			return err

@@ -34,3 +34,8 @@ func (p *Plan) compareWithBaseline(ctx context.Context) error {
 	_, err := p.config.scope(p.options, p.rules).Compare(ctx, p.baseline)
 	return err
 }
+
+// LostRoutes returns the commands that restore the host's routes after [Plan.Run], whether that has failed or not.
+func (p *Plan) LostRoutes(ctx context.Context) []string {
+	return p.config.scope(p.options, p.rules).LostRoutes(ctx, p.baseline)
+}

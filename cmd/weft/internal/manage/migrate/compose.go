@@ -16,6 +16,7 @@ import (
 type compose struct {
 	program  steps.Program
 	args     []string
+	version  string
 	v1       bool     // whether it is Compose 1
 	services []string // the services that config reads, or none for all
 }
@@ -39,7 +40,8 @@ func findCompose(ctx context.Context, docker steps.Program, preferV1 bool) (comp
 	}
 	for _, c := range candidates {
 		if version, _, err := c.with("version", "--short").outputs(ctx); err == nil {
-			c.v1 = strings.HasPrefix(string(version), "1.")
+			c.version = string(version)
+			c.v1 = strings.HasPrefix(c.version, "1.")
 			return c, nil
 		}
 	}

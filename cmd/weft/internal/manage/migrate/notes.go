@@ -3,8 +3,6 @@ package migrate
 import (
 	"fmt"
 	"slices"
-
-	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 )
 
 func (p *Plan) notef(format string, args ...any) {
@@ -13,16 +11,6 @@ func (p *Plan) notef(format string, args ...any) {
 
 // noteDifferences tells of the differences from Docker's drivers that concern the project, and that no probe finds.
 func (p *Plan) noteDifferences(override map[string]network) {
-	movingBridge := func(key string) bool {
-		return override[key].Driver != "" && p.config.Networks[key].driver() == "bridge"
-	}
-	for _, name := range sortedKeys(p.config.Services) {
-		s := p.config.Services[name]
-		mayRoute := s.Privileged || compare.HasNetAdmin(s.CapAdd)
-		if mayRoute && slices.ContainsFunc(s.networks(), movingBridge) {
-			p.notef(`If %s routes for others without NAT, its network needs antispoof: "false" in driver_opts.`, name)
-		}
-	}
 	after := p.networksAfter(override)
 	for _, key := range sortedKeys(override) {
 		n := p.predictNetwork(key, override[key])

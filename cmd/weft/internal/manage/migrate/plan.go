@@ -73,6 +73,9 @@ type Plan struct {
 	prediction   compare.Prediction
 	result       compare.Result // of the checks after the start
 
+	senders []compare.Sender
+	grants  []compare.Grant
+
 	stopped docker.StoppedPlugins
 }
 
@@ -127,7 +130,11 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	p.rules = hostrules.Read(ctx, p.options.Superuser)
+	p.readSenders(ctx)
 	if err := p.chooseNetworks(p.networks); err != nil {
+		return err
+	}
+	if err := p.planAllowedAddresses(); err != nil {
 		return err
 	}
 	if err := p.predictChanges(ctx); err != nil {

@@ -57,6 +57,9 @@ func (p *Plan) subnetUser(subnet netip.Prefix) string {
 			return "the rule `" + r.Text + "`"
 		}
 	}
+	if service := p.addedAddressIn(subnet); service != "" {
+		return "an address that " + service + " has added"
+	}
 	for _, c := range p.containers {
 		settings := fmt.Sprint(c.Config.Env, c.Config.Cmd, c.Config.Labels, c.HostConfig.ExtraHosts, c.HostConfig.DNS, c.HostConfig.PortBindings)
 		for _, word := range slices.Concat(ipv4Like.FindAllString(settings, -1), ipv6Like.FindAllString(settings, -1)) {

@@ -117,11 +117,6 @@ func (p *Plan) noteDifferences() {
 	if to.compared().Egress() == "driver" {
 		p.notef("weft ps will show the published ports, but docker ps will not. If a program reads them there, add --egress engine.")
 	}
-	for _, s := range p.options.Services {
-		if s.Privileged || s.ManagesRoutes {
-			p.notef("If %s routes for others without NAT, it needs the driver option antispoof=false on %s.", s.Name, from.Name)
-		}
-	}
 }
 
 // noteRandomPorts names the running containers whose host ports are chosen at each start.

@@ -46,6 +46,7 @@ type Plan struct {
 	resumed    bool               // whether move is that of an earlier run
 	containers []engine.Container // the present state of the move's members
 	notes      []string
+	grants     []compare.Grant
 	unchanged  bool     // whether an update finds the network as it should be
 	warnings   []string // what the run could not restore
 }

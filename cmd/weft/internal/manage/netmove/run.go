@@ -27,6 +27,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	lasting := context.WithoutCancel(ctx)
 	err = runner.Run(lasting, p.stopped.EnabledDuring([]steps.Step{move})...)
 	report = slices.Concat(report, p.warnings, p.withheldPorts(lasting), p.changedLANAddresses(lasting), p.stopped.LeftRulesNote(p.options.Sudo))
+	report = append(report, p.options.LostRoutes(lasting, p.move.Baseline)...)
 	if err := cmp.Or(moveErr, err); err != nil {
 		return report, err
 	}

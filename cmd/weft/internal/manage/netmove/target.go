@@ -41,6 +41,7 @@ func (p *Plan) planTarget(ctx context.Context) (err error) {
 		return err
 	}
 	p.noteDifferences()
+	p.planAllowedAddresses(ctx)
 	p.noteLANAddresses(p.move.networksWith(p.move.To))
 	return nil
 }

@@ -1,0 +1,141 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+)
+
+// Grants returns the values of allowed_addresses that the services need on weft. The user has to agree to them.
+func (p *Plan) Grants() []compare.Grant { return p.grants }
+
+// readSenders finds the services that use other addresses than their own on Docker's bridges.
+func (p *Plan) readSenders(ctx context.Context) {
+	if p.options.Undo {
+		return
+	}
+	scope := p.config.scope(p.options, p.rules)
+	for _, name := range scope.Networks {
+		senders, err := scope.Senders(ctx, p.containers, name, p.networks[name])
+		if err != nil {
+			p.notef("Warning: %v", err)
+		}
+		p.senders = append(p.senders, senders...)
+	}
+}
+
+// addedAddressIn returns a service that has added an address of a subnet to its interface, or "".
+func (p *Plan) addedAddressIn(subnet netip.Prefix) string {
+	for _, s := range p.senders {
+		if slices.ContainsFunc(s.Added, subnet.Overlaps) {
+			return s.Service
+		}
+	}
+	return ""
+}
+
+// planAllowedAddresses adds allowed_addresses to the override, for the senders on the bridges that move to weft.
+func (p *Plan) planAllowedAddresses() error {
+	before, after := p.networksBefore(), p.networksAfter(p.added)
+	services := map[string]map[string]map[string]any{}
+	for _, key := range sortedKeys(p.config.Networks) {
+		name := p.config.networkName(key)
+		if p.options.Undo || before[name].Driver != "bridge" || after[name].Driver != p.options.Driver {
+			continue
+		}
+		p.noteStandbys(key, after[name])
+		for _, g := range p.grantsOn(key, after[name]) {
+			p.grants = append(p.grants, g)
+			if g.Obstacle != "" {
+				continue
+			}
+			p.notes = append(p.notes, g.Note())
+			if services[g.Service] == nil {
+				services[g.Service] = map[string]map[string]any{"networks": {}}
+			}
+			services[g.Service]["networks"][key] = map[string]any{"driver_opts": map[string]string{compare.OptionAllowedAddresses: g.Value}}
+		}
+	}
+	if len(services) == 0 {
+		return nil
+	}
+	if !p.options.InPlace {
+		p.notef("If you remove or rename %s later, do that in %s too.", strings.Join(sortedKeys(services), " or "), p.files.override)
+	}
+	// The networks come first, where writtenPart begins.
+	body, err := yaml.Marshal(map[string]any{"networks": p.added, "services": services})
+	p.newText = withHeader(string(body))
+	return err
+}
+
+// grantsOn notes the senders on a network, and returns what their own options lack.
+func (p *Plan) grantsOn(key string, n compare.Network) (list []compare.Grant) {
+	for _, s := range p.senders {
+		service := p.config.Services[s.Service]
+		if s.Network != p.config.networkName(key) || !slices.Contains(service.networks(), key) {
+			continue
+		}
+		p.notes = append(p.notes, s.Notes()...)
+		g, needed := s.Grant(n, service.endpointOptions(key))
+		if !needed {
+			continue
+		}
+		g.Remedy = "write " + p.exemption(s.Service, key, fmt.Sprintf(": %q", g.Value))
+		switch {
+		case p.compose.lacksEndpointOptions():
+			g.Obstacle = "Compose before 2.27.1 cannot give one service an option"
+		case p.added[key].Driver == "":
+			g.Obstacle = cmp.Or(g.Obstacle, "the project's files name weft already")
+		}
+		list = append(list, g)
+	}
+	return list
+}
+
+// noteStandbys names the services that may change their addresses, or those of a service whose namespace they share.
+func (p *Plan) noteStandbys(key string, n compare.Network) {
+	scope := p.config.scope(p.options, p.rules)
+	for _, name := range sortedKeys(p.config.Services) {
+		s := p.config.Services[name]
+		owner := name
+		if provider, shared := strings.CutPrefix(s.NetworkMode, "service:"); shared {
+			owner = provider
+		}
+		attached := p.config.Services[owner]
+		mayChange := s.Privileged || compare.HasNetAdmin(s.CapAdd)
+		if mayChange && slices.Contains(attached.networks(), key) && n.ChecksSources(attached.endpointOptions(key)) {
+			p.notes = append(p.notes, scope.StandbyNote(name, p.exemption(owner, key, "")))
+		}
+	}
+}
+
+// exemption names the setting that lets a service use other addresses on a network. value follows the option's name.
+func (p *Plan) exemption(service, key, value string) string {
+	if p.compose.lacksEndpointOptions() {
+		return fmt.Sprintf(`antispoof: "false" below networks.%s.driver_opts in your Compose file`, key)
+	}
+	return fmt.Sprintf("%s%s below services.%s.networks.%s.driver_opts in your Compose file", compare.OptionAllowedAddresses, value, service, key)
+}
+
+// endpointOptions returns the driver_opts of a service on one of its networks.
+func (s service) endpointOptions(key string) map[string]string {
+	options := map[string]string{}
+	for option, value := range endpointSetting[map[string]any](s, key, "driver_opts") {
+		options[option] = fmt.Sprint(value)
+	}
+	return options
+}
+
+// lacksEndpointOptions reports whether Compose is too old for driver_opts in a service's network.
+func (c compose) lacksEndpointOptions() bool {
+	var major, minor, patch int
+	_, err := fmt.Sscanf(strings.TrimPrefix(c.version, "v"), "%d.%d.%d", &major, &minor, &patch)
+	return err == nil && slices.Compare([]int{major, minor, patch}, []int{2, 27, 1}) < 0
+}
