@@ -68,19 +68,24 @@ func TestOverlayResolvesNamesOfRemoteContainers(t *testing.T) {
 // The server knows www.site.test; more has further options for dnsmasq.
 func siteDNS(tb testing.TB, e *harness.Engine, more ...string) string {
 	tb.Helper()
-	e.Net(tb, "ip", "addr", "add", harness.NameServer, "dev", "lo")
-	program := filepath.Join(e.Dir, "dnsmasq-dns") // dnsmasq is copied, because Debian's AppArmor profile applies to its original path
+	serveDNS(tb, e.Machine, harness.NameServer, append([]string{"--host-record=www.site.test,192.0.2.7", "--local=/site.test/"}, more...)...)
+	return harness.NameServer
+}
+
+// serveDNS adds an address to a machine, and runs dnsmasq there with further options until the test ends.
+func serveDNS(tb testing.TB, m *harness.Machine, address string, options ...string) {
+	tb.Helper()
+	m.Net(tb, "ip", "addr", "add", address, "dev", "lo")
+	program := filepath.Join(m.Dir, "dnsmasq-dns") // dnsmasq is copied, because Debian's AppArmor profile applies to its original path
 	if _, err := harness.Output(exec.Command("sh", "-c", `cp "$(command -v dnsmasq)" "$0"`, program)); err != nil {
 		tb.Fatal(err)
 	}
-	c := e.InNet(append([]string{program, "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=",
-		"--no-resolv", "--no-hosts",
-		"--bind-interfaces", "--listen-address=" + harness.NameServer, "--host-record=www.site.test,192.0.2.7", "--local=/site.test/"}, more...)...)
+	c := m.InNet(append([]string{program, "--keep-in-foreground", "--conf-file=/dev/null", "--user=root", "--group=root", "--pid-file=",
+		"--no-resolv", "--no-hosts", "--bind-interfaces", "--listen-address=" + address}, options...)...)
 	if err := c.Start(); err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(func() { harness.KillProcess(c) })
-	return harness.NameServer
 }
 
 // looksUp waits until a DNS query from the container alpha gets a response that contains the given text.
