@@ -54,7 +54,8 @@ func checkForwardChains(f Facts) (list []health.Finding) {
 		}
 		detail := "no rule in it accepts weft's packets"
 		if len(c.Ours) > 0 {
-			detail = "a rule above the one that accepts weft's packets may drop them; put rules for containers into DOCKER-USER"
+			detail = "a rule above the one that accepts weft's packets may drop them; put rules for containers into DOCKER-USER, " +
+				"or beside Tailscale into FORWARD of the table mangle"
 		}
 		if f.Host.BridgeFilter {
 			detail += "; bridge netfilter is on, so containers of one network cannot reach each other either"
