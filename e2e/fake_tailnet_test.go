@@ -27,8 +27,6 @@ const (
 
 // tailnetUp connects node number $0, whose private key is $1, to node number $2, with the public key $3 at the address $4.
 // It needs its own mount namespace, because the control socket in /run has the same name on both nodes.
-//
-// Upstream: Tailscale 1.103.0: util/linuxfw/iptables_runner.go, AddHooks, addBase4 and AddConnmarkSaveRule.
 const tailnetUp = `own4=100.64.0.$0 own6=fd7a:115c:a1e0::$0 peer4=100.64.0.$2
 	mount -t tmpfs tmpfs /run
 	wireguard-go tailscale0 >/run/tailscale0.log 2>&1 || { cat /run/tailscale0.log >&2; exit 1; }
@@ -45,7 +43,12 @@ const tailnetUp = `own4=100.64.0.$0 own6=fd7a:115c:a1e0::$0 peer4=100.64.0.$2
 		ip $f rule add pref 5250 fwmark 0x80000/0xff0000 unreachable
 		ip $f rule add pref 5270 lookup 52
 	done
-	sysctl -qw net.ipv4.conf.all.src_valid_mark=1
+	sysctl -qw net.ipv4.conf.all.src_valid_mark=1`
+
+// tailscaledChains adds the firewall rules of node number $0.
+//
+// Upstream: Tailscale 1.103.0: util/linuxfw/iptables_runner.go, AddHooks, addBase4 and AddConnmarkSaveRule.
+const tailscaledChains = `own4=100.64.0.$0
 	for tables in iptables ip6tables; do
 		$tables -N ts-input
 		$tables -A ts-input -i tailscale0 -j ACCEPT
@@ -121,6 +124,7 @@ func (n fakeTailnet) up(t *testing.T, node int) {
 	public := base64.StdEncoding.EncodeToString(peer.key.PublicKey().Bytes())
 	own.Net(t, "nsenter", "--target", own.PID(), "--pid", "unshare", "--mount", "--mount-proc",
 		"sh", "-ec", tailnetUp, strconv.Itoa(node+1), private, strconv.Itoa(other+1), public, peer.endpoint)
+	own.Net(t, "sh", "-ec", tailscaledChains, strconv.Itoa(node+1))
 }
 
 // tailscaleHost is a host in a fakeTailnet whose other node, the peer, has no engine.
@@ -174,6 +178,13 @@ func positionBelowDocker(listing string) int {
 		}
 	}
 	return 1
+}
+
+// restoreChains adds tailscaled's rules again after a flush of iptables, as its restart does.
+func (h tailscaleHost) restoreChains(t *testing.T, order chainOrder) {
+	t.Helper()
+	h.Net(t, "sh", "-ec", tailscaledChains, "1")
+	h.placeChains(t, order)
 }
 
 // advertiseRoutes makes the host a subnet router, and the peer its client.

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 var (
@@ -86,17 +88,19 @@ func printedRulesWith(t *testing.T, text string) (rules []string) {
 var placeholders = strings.NewReplacer("wg0", "tailscale0", "SUBNET", lan4, "192.168.1.0/24", lan4)
 
 // typeRule runs a command of iptables, nft, ufw or firewalld in a shell. ufw and firewalld must be set up on the host.
-func (h tailscaleHost) typeRule(t *testing.T, rule string) {
+func typeRule(t *testing.T, e *harness.Engine, rule string) {
 	t.Helper()
 	rule = placeholders.Replace(rule)
 	switch {
 	case strings.HasPrefix(rule, "ufw "):
-		ufwHost{Engine: h.Engine}.ufw(t, rule)
+		ufwHost{Engine: e}.ufw(t, rule)
 	case strings.Contains(rule, "firewall-cmd"):
-		h.Net(t, "env", installHost{h.Engine}.busEnv(), "sh", "-ec", rule)
+		e.Net(t, "env", installHost{e}.busEnv(), "sh", "-ec", rule)
+		// A reload of firewalld flushes iptables, and Docker then adds its rules again.
+		await(t, func() string { return e.Net(t, "iptables", "-S", "FORWARD") }, "-j DOCKER-USER")
 	case strings.HasPrefix(rule, "nft "):
-		hostShell(t, h.Engine, rule) // An older nft crashes on sets that the host's own has created.
+		hostShell(t, e, rule) // An older nft crashes on sets that the host's own has created.
 	default:
-		h.Net(t, "sh", "-ec", rule)
+		e.Net(t, "sh", "-ec", rule)
 	}
 }

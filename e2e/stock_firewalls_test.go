@@ -26,9 +26,8 @@ func TestStockFirewallsRaiseNoAlarm(t *testing.T) {
 	t.Run("all but firewalld", func(t *testing.T) {
 		t.Parallel()
 		e := newStockHost(t, bootWithUFW, addFail2banIptables, addFail2banDockerUser, addFail2banNftables, addLibvirt, addSwarmIngress)
-		h := startTailscale(t, e)
-		h.typeManualsRules(t, "tables ", "nft ", "ufw ")
-		h.wantNoAlarmInEitherOrder(t)
+		typeManualsRules(t, e, "tables ", "nft ", "ufw ")
+		startTailscale(t, e).wantNoAlarmInEitherOrder(t)
 	})
 	t.Run("firewalld", func(t *testing.T) {
 		t.Parallel()
@@ -37,16 +36,16 @@ func TestStockFirewallsRaiseNoAlarm(t *testing.T) {
 	t.Run("firewalld with the manual's rules", func(t *testing.T) {
 		harness.OnlyNightly(t, "another host with firewalld")
 		t.Parallel()
-		h := startTailscale(t, newFirewalldHost(t))
-		h.typeManualsRules(t, "firewall-cmd")
-		h.wantNoAlarmInEitherOrder(t)
+		e := newFirewalldHost(t)
+		typeManualsRules(t, e, "firewall-cmd")
+		startTailscale(t, e).wantNoAlarmInEitherOrder(t)
 	})
 	t.Run("the manual's rules", func(t *testing.T) {
 		harness.OnlyNightly(t, "on a host of their own")
 		t.Parallel()
-		h := startTailscale(t, newStockHost(t))
-		h.typeManualsRules(t, "tables ", "nft ")
-		h.wantNoAlarmInEitherOrder(t)
+		e := newStockHost(t)
+		typeManualsRules(t, e, "tables ", "nft ")
+		startTailscale(t, e).wantNoAlarmInEitherOrder(t)
 	})
 	t.Run("Tailscale", func(t *testing.T) {
 		harness.OnlyNightly(t, "on a host of its own")
@@ -124,13 +123,13 @@ const debianNftables = `table inet filter {
 }`
 
 // typeManualsRules adds what the manual's rules refer to, and types those that contain one of the programs' names.
-func (h tailscaleHost) typeManualsRules(t *testing.T, programs ...string) {
+func typeManualsRules(t *testing.T, e *harness.Engine, programs ...string) {
 	t.Helper()
-	h.Net(t, "ip", "link", "add", "eth0", "up", "type", "veth", "peer", "name", "eth1")
-	h.Net(t, "nft", debianNftables)
+	e.Net(t, "ip", "link", "add", "eth0", "up", "type", "veth", "peer", "name", "eth1")
+	e.Net(t, "nft", debianNftables)
 	for _, program := range programs {
 		for _, rule := range printedRulesWith(t, program) {
-			h.typeRule(t, rule)
+			typeRule(t, e, rule)
 		}
 	}
 }
