@@ -1,0 +1,63 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+)
+
+// TestContainersWorkWithTailscaleExitNode has a host on which tailscaled routes each local subnet into the tunnel, also
+// that of weft's bridge.
+func TestContainersWorkWithTailscaleExitNode(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "before landing, see TestContainersWorkBesideHostVPN")
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	e.WeftNetwork(t, "shop", "--subnet", net1, "--ipv6", "--subnet", net1v6)
+	e.Run(t, "web", "--network", "shop", "-p", "8080:80")
+	e.Run(t, "builtin")
+	h := startTailscale(t, e)
+	h.peer.Net(t, "sh", "-ec", "ip addr add $0 dev lo; ip addr add $1 dev lo nodad", distant4, distant6)
+	h.peer.Serve(t, "tcp:80", "udp:"+distant4+":53", "udp:["+distant6+"]:53")
+
+	h.useExitNode(t)
+	for _, address := range []string{e.Address(t, "builtin", "bridge"), harness.Client4} {
+		if route := e.Net(t, "ip", "route", "get", address, "fibmatch"); strings.HasPrefix(route, "default") || !strings.Contains(route, "table 52") {
+			t.Errorf("table 52 has no copy of the subnet of %s: %s", address, route)
+		}
+	}
+	e.Dials(t, "web", distant4, "peer")
+	e.Dials(t, "web", distant6, "peer")
+	e.Sees(t, e.Machine, e.Address(t, "web", "shop")+":80", "web")
+	e.Sees(t, h.peer, tailnetHost4+":8080", "web")
+	e.Sees(t, h.peer, "["+tailnetHost6+"]:8080", "web")
+	e.Sees(t, e.LAN.Client, harness.Host4+":8080", "web")
+}
+
+// TestRestartFollowsTailscalesResolvConf takes the step that docs/clusters.md has for a replaced resolv.conf.
+func TestRestartFollowsTailscalesResolvConf(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "MagicDNS")
+	const gateway, site, siteAddress = "10.201.0.1", "www.site.test", "192.0.2.7"
+	e := harness.NewEngineWith(t, nil, withOwnEtc(t))
+	siteDNS(t, e)
+	e.InstallPlugin(t, "engine.source="+e.Socket())
+	e.WeftNetwork(t, "shop", "--subnet", net1, "--gateway", gateway, "-o", "dns=true")
+	e.Run(t, "app", "--network", "shop", "--dns", gateway)
+	app := commandsIn(t, e, "app")
+	resolves(t, app, site, gateway, siteAddress)
+	h := startTailscale(t, e)
+
+	h.acceptDNS(t)
+	e.Run(t, "later", "--network", "shop")
+	resolves(t, commandsIn(t, e, "later"), magicDNSPeer, "127.0.0.11", tailnetPeer4)
+	hostShell(t, e, "$weft set --restart")
+	resolves(t, app, magicDNSPeer, gateway, tailnetPeer4)
+
+	h.down(t)
+	hostShell(t, e, "$weft set --restart")
+	resolves(t, app, site, gateway, siteAddress)
+}
