@@ -137,6 +137,7 @@ type tailscaleHost struct {
 func startTailscale(t *testing.T, e *harness.Engine) tailscaleHost {
 	t.Helper()
 	const peerOnLAN = "198.51.100.98"
+	e.Allow(" -I FORWARD ", 0, harness.HookMoves, "tailscaled's jump may be the first rule in FORWARD")
 	peer := e.LAN.Station(t, "peer", peerOnLAN+"/24")
 	n := fakeTailnet{[2]tailnetNode{newTailnetNode(t, e.Machine, e.VTEP()), newTailnetNode(t, peer, peerOnLAN)}}
 	n.up(t, 0)
