@@ -252,6 +252,7 @@ func (h subnetRouter) checkDockerUser(t *testing.T) {
 // checkAppendedRules has a virtual machine, whose bridge the forwarding guard would admit too.
 func (h subnetRouter) checkAppendedRules(t *testing.T) {
 	guest := h.addDevice(t, "virbr0", true)
+	h.Net(t, "ip6tables", "-P", "FORWARD", "ACCEPT") // Docker 20.10 has set DROP.
 	h.peer.Net(t, "ip", "route", "replace", "fd05::/64", "dev", "tailscale0", "table", "52")
 	toLAN := pathsTo(guest, "80", lanStation4, harness.Client6)
 	overTailnet := []tcpPath{{h.tailnet, lanStation4 + ":80"}, {h.tailnet, "[fd05::2]:80"}}
@@ -262,6 +263,7 @@ func (h subnetRouter) checkAppendedRules(t *testing.T) {
 		h.addIptables(t, tables+" -A FORWARD -i tailscale0 -j DROP")
 	}
 	h.CheckIdle(t) // The plugin has then seen the rules.
+	h.Allow(" -I FORWARD ", 0, harness.HookMoves, "the test goes on to change FORWARD")
 	wantPathsClosed(t, toLAN...)
 	wantPathsOpen(t, overTailnet...)
 }
