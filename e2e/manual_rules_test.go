@@ -193,6 +193,7 @@ func TestManualsRulesWorkBesideTailscale(t *testing.T) {
 			t.Run("tailnet and host_firewall", h.checkRuleAgainstTailnet)
 			t.Run("kill switch", h.checkKillSwitch)
 			t.Run("DOCKER-USER", h.checkDockerUser)
+			t.Run("doctor and a rule that is never reached", h.checkUnreachedDrop)
 			if !harness.Nightly(t.Name() + ": rules that Tailscale's chains do not concern") {
 				return
 			}
@@ -247,6 +248,21 @@ func (h subnetRouter) checkDockerUser(t *testing.T) {
 	}
 	h.addIptables(t, "iptables -t mangle -I FORWARD"+match)
 	wantPathsClosed(t, all...)
+}
+
+func (h subnetRouter) checkUnreachedDrop(t *testing.T) {
+	path := tcpPath{h.tailnet, lanStation4 + ":80"}
+	h.addIptables(t, "iptables -I DOCKER-USER -i tailscale0 -o wfs+ -j DROP")
+	if h.order == aboveDocker {
+		wantPathsOpen(t, path)
+		remedy := doctorRemedies(t, h.Engine)["rule-unreached"]
+		if remedy == "" {
+			t.Fatal("doctor does not name the rule")
+		}
+		h.addIptables(t, remedy)
+	}
+	wantPathsClosed(t, path)
+	wantRemedy(t, h.Engine, "rule-unreached", "")
 }
 
 // checkAppendedRules has a virtual machine, whose bridge the forwarding guard would admit too.

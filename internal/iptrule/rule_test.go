@@ -22,3 +22,10 @@ func TestParseFindsOptionsAndTarget(t *testing.T) {
 		}
 	}
 }
+
+func TestWordsRemovesQuotes(t *testing.T) {
+	got := fmt.Sprintf("%q", Words(`! -s ::1 --comment "it\'s \"so\"" -j DROP`))
+	if want := `["!" "-s" "::1" "--comment" "it's \"so\"" "-j" "DROP"]`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -112,6 +112,7 @@ func TestIptablesRulesThatStopMatchingAreNamed(t *testing.T) {
 		"-d 172.18.0.0/16 -j DROP":                             {"!stops", "subnet: 172.18.0.0/16"},
 		"-d 172.18.0.1/32 -j DROP":                             {"!stops"},
 		"-d 172.18.0.2/32 -j DROP":                             {"Opens: the rule `iptables -A DOCKER-USER -d 172.18.0.2/32 -j DROP`"},
+		"-j RETURN\n-A DOCKER -d 172.18.0.2/32 -j DROP":        {"Opens: the rule `iptables -A DOCKER -d"},
 		"-o br-+ -j MINE":                                      {"Opens:", "wfb+ (nft: wfb*)"},
 		"-o br-0123456789ab -j ACCEPT":                         {"Changes:", "!Opens"},
 		"! -o br-+ -g TRUSTED":                                 {"Opens:"},
@@ -188,5 +189,21 @@ func TestMacvlanGetsHostAccessFromTheFileOrAHint(t *testing.T) {
 		p := livePlan(t, "services: {web: {networks: {lan: null}}}\nnetworks: {lan: {driver: macvlan, driver_opts: {parent: eth0"+option+"}}}", nil)
 		p.networks["shop_lan"] = compare.Network{ID: "1", Driver: "macvlan", Options: texts{"parent": "eth0"}, Labels: texts{labelPrefix + "project": "shop"}}
 		wantPlanned(t, p, want...)
+	}
+}
+
+func TestRuleInDockersChainOpensThePortsOfAProjectThatIsDown(t *testing.T) {
+	const saved = "*filter\n:FORWARD DROP [0:0]\n:DOCKER - [0:0]\n:DOCKER-USER - [0:0]\n" +
+		"-A FORWARD -j DOCKER-USER\n-A DOCKER -p udp -m udp --dport 53 -j DROP\n"
+	for ports, want := range (texts{
+		"{published: 5353, target: 53, protocol: udp}":                     "Opens: the rule `iptables -A DOCKER -p udp",
+		"'5350-5359:50-59/udp'":                                            "port 5353/udp of shop_default",
+		"{published: 5353, target: 53, protocol: tcp}":                     "!rule",
+		"{host_ip: 127.0.0.1, published: 5353, target: 53, protocol: udp}": "!rule",
+	}) {
+		p := livePlan(t, "services: {web: {ports: ["+ports+"]}}", nil)
+		p.networks = nil
+		p.rules.Iptables = []hostrules.IptablesListing{{Program: "iptables", Text: saved}}
+		wantPlanned(t, p, want)
 	}
 }
