@@ -212,6 +212,9 @@ func (counts *ruleCounts) add(t *testing.T, set adminrules.Set, report ruleRepor
 	t.Logf("false alarm for %s\n%s\n%s", set, strings.Join(results.Differences(), "\n"), strings.Join(report.plan, "\n"))
 }
 
+// differenceLine matches a line of a plan that names a difference.
+var differenceLine = regexp.MustCompile(`(?m)^(Opens|Changes): .*`)
+
 // plan returns the differences that weft migrate names for Docker's network.
 func (tr rulesTrial) plan(t *testing.T) []string {
 	t.Helper()
@@ -219,7 +222,7 @@ func (tr rulesTrial) plan(t *testing.T) []string {
 	if err != nil || strings.Contains(out, "not read") {
 		t.Fatalf("got %v:\n%s", err, out)
 	}
-	return regexp.MustCompile(`(?m)^(Opens|Changes): .*`).FindAllString(out, -1)
+	return differenceLine.FindAllString(out, -1)
 }
 
 // ruleFindings returns the findings of weft doctor about the host's rules. The result is not nil.

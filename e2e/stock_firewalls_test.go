@@ -94,7 +94,15 @@ func wantNoAlarm(t *testing.T, e *harness.Engine, project string, arrange func()
 	e.Sees(t, e.LAN.Client, harness.Host4+":8080", harness.Client4)
 
 	arrange()
-	p.migrateUnchanged(t)
+	out, err := p.try(harness.Suite.Weft, "migrate", "--yes")
+	if err != nil || strings.Contains(out, "not read") {
+		t.Fatalf("got %v:\n%s", err, out)
+	}
+	for _, line := range differenceLine.FindAllString(out, -1) {
+		if !strings.HasPrefix(line, "Changes: ") || !strings.Contains(line, ruleAgainstTailnet) { // That rule does begin to apply.
+			t.Errorf("false alarm: %s", line)
+		}
+	}
 	p.requireOnWeft(t, project+"_default")
 	e.Sees(t, e.LAN.Client, harness.Host4+":8080", harness.Client4)
 
