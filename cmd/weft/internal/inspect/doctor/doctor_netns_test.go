@@ -245,7 +245,10 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 			h.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding=1")
 			h.plugin.Guard = []string{"ipv6"}
 		}},
-		{health.ForwardingLeftOn, "forwarding is 2", func(h *host) { h.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding=2") }},
+		{health.ForwardingLeftOn, "forwarding is 2", func(h *host) { // with weft's signature
+			h.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding=2", "net.ipv6.conf.lo.forwarding=2003134068")
+		}},
+		{"", "", func(h *host) { h.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding=2") }}, // a router's
 		{health.RouteMissing, "restart the host's networking", func(h *host) { // taking a link down and up deletes its IPv4 default route
 			h.Exec("sh", "-ec", "ip -6 route add default dev lan0; ip link set lan0 down; ip link set lan0 up; ip -6 route add default dev lan0")
 			awaitUp(h.t, h.NS, "lan0")
