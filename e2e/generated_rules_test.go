@@ -95,10 +95,10 @@ func (r ruleReport) opens() bool {
 	return slices.ContainsFunc(r.plan, func(line string) bool { return strings.HasPrefix(line, "Opens: ") })
 }
 
-// commands returns those that the plan prints, each once.
+// commands returns those that the plan prints.
 func (r ruleReport) commands() (list []string) {
 	for _, line := range r.plan {
-		if _, command, found := strings.Cut(line, "type as root: "); found && !slices.Contains(list, command) {
+		if _, command, found := strings.Cut(line, "type as root:\n"); found {
 			list = append(list, command)
 		}
 	}
@@ -120,7 +120,7 @@ func (tr rulesTrial) try(t *testing.T, set adminrules.Set, isExample bool) {
 	var typed []string
 	for ok && len(report.commands()) > 0 {
 		command := report.commands()[0]
-		if slices.Contains(typed, command) || len(typed) == 2*len(set.Commands) {
+		if len(typed) == 2*len(set.Commands) { // A copy that reads a mark can be due again below the one that sets it.
 			t.Errorf("%s\nafter %q, the plan still says:\n%s", set, typed, strings.Join(report.plan, "\n"))
 			return
 		}
@@ -131,7 +131,7 @@ func (tr rulesTrial) try(t *testing.T, set adminrules.Set, isExample bool) {
 		}
 		report, _, ok = tr.check(t, set, typed)
 	}
-	if ok && len(typed) > 0 && report.opens() && isExample {
+	if ok && len(typed) > 0 && len(report.plan) > 0 && isExample {
 		t.Errorf("%s\nafter %q, the plan still says:\n%s", set, typed, strings.Join(report.plan, "\n"))
 	}
 }
@@ -212,8 +212,8 @@ func (counts *ruleCounts) add(t *testing.T, set adminrules.Set, report ruleRepor
 	t.Logf("false alarm for %s\n%s\n%s", set, strings.Join(results.Differences(), "\n"), strings.Join(report.plan, "\n"))
 }
 
-// differenceLine matches a line of a plan that names a difference.
-var differenceLine = regexp.MustCompile(`(?m)^(Opens|Changes): .*`)
+// differenceLine matches a line of a plan that names a difference, with its command.
+var differenceLine = regexp.MustCompile(`(?m)^(Opens|Changes): .*(\n    .*)?`)
 
 // plan returns the differences that weft migrate names for Docker's network.
 func (tr rulesTrial) plan(t *testing.T) []string {

@@ -17,7 +17,7 @@ networks:
   default: {ipam: {config: [{subnet: 10.77.1.0/24}]}}
 `
 
-var printedRuleCommand = regexp.MustCompile(`(?m)type as root: (.*)$`)
+var printedRuleCommand = regexp.MustCompile(`(?m)type as root:\s+(.*)$`)
 
 // TestMigrateKeepsTheHostsRulesInEffect moves a project under rules that do not name its bridge, and types what weft
 // prints. TestWeftNamesEveryRuleThatWorksDifferently has many more rules, but moves nothing.

@@ -24,6 +24,14 @@ var Examples = []Set{
 		`$IPTABLES -I DOCKER -i lan0 -m comment --comment 'not $(exit 1) "them"' -j REJECT`,
 		"$IPTABLES -I DOCKER -s $CLIENT -j ACCEPT",
 	}},
+	{Name: "DOCKER-USER returns early for the stranger", Commands: []string{
+		"$IPTABLES -I DOCKER -i lan0 -j DROP",
+		"$IPTABLES -I DOCKER-USER ! -s $CLIENT -j RETURN",
+	}},
+	{Name: "DOCKER-USER trusts the client", Commands: []string{
+		"$IPTABLES -I DOCKER -i lan0 -j DROP",
+		"$IPTABLES -I DOCKER-USER -s $CLIENT -j ACCEPT",
+	}},
 	{Name: "a kill switch by mark", Commands: []string{
 		`nft_rule filter prerouting -150 "$IP saddr $NETWORKS meta mark set 1"`,
 		`nft_rule filter forward 0 "meta mark 1 oifname lan0 ct state new drop"`,

@@ -33,30 +33,45 @@ func (f *Facts) readFirewall(ctx context.Context) {
 type ruleEffect struct {
 	rulediff.Difference
 	network status.Network // the first, or the first on which it opens something
+	known   engine.Network // the same, as the engine describes it
 	names   []string
 }
 
+// untilReboot is what a user must know of a command that changes the firewall.
+const untilReboot = "; a typed rule lasts until a reboot, so also change the script or file that your rules come from"
+
 // checkRuleEffects reports once each rule of the host that has another effect than it would have with Docker's bridge.
 func checkRuleEffects(f Facts) (list []health.Finding) {
-	for _, e := range f.ruleEffects() {
+	effects, incomplete := f.ruleEffects()
+	for _, e := range effects {
 		code := health.RuleDiffers
 		if e.Opens && !e.MayBeIntended {
 			code = health.RuleBypassed
 		}
 		x := code.Of("rule `"+e.Rule+"`", "it %s", e.Explain(clipList(e.names))).About(e.network.ID)
-		if option, address, found := strings.Cut(e.Option, "="); found && len(e.names) == 1 {
-			x = x.Doing("%s", netchange.AdviceFor(f.Engine, e.network, netchange.Option(option, address)))
-		} else if e.Remedy() != "" {
-			x = x.Doing("%s", e.Remedy())
+		option, address, _ := strings.Cut(e.Option, "=")
+		flag := netchange.Option(option, address)
+		switch {
+		case option != "" && len(e.names) == 1 && netchange.CanUpdate(e.known, e.network, flag):
+			x = x.Doing("%s", netchange.Advice(e.known, e.network, flag))
+		case e.Command != "":
+			x = x.Doing("%s, type as root: %s", e.Advice, e.Command)
+			x.Follows += untilReboot
+		case e.Advice != "":
+			x = x.Doing("%s", e.Advice)
 		}
 		list = append(list, x)
+	}
+	if len(incomplete) > 0 {
+		list = append(list, health.RuleDiffers.Of("firewall", "perhaps: it has too many rules to try all of them with %s", clipList(incomplete)))
 	}
 	return list
 }
 
-func (f Facts) ruleEffects() (list []ruleEffect) {
+// ruleEffects also returns the names of the networks for which it could not try all rules.
+func (f Facts) ruleEffects() (list []ruleEffect, incomplete []string) {
 	if f.firewall == nil || f.Engine == nil { // Only the engine has all options of a network.
-		return nil
+		return nil, nil
 	}
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
@@ -65,14 +80,18 @@ func (f Facts) ruleEffects() (list []ruleEffect) {
 				continue
 			}
 			known := f.Engine.Networks[i]
-			for _, d := range f.firewall.Compare(f.bridgeNetwork(p, n, known)).Differences {
+			result := f.firewall.Compare(f.bridgeNetwork(p, n, known))
+			for _, d := range result.Differences {
 				if !d.Intended {
-					list = addRuleEffect(list, ruleEffect{d, n, []string{known.Name}})
+					list = addRuleEffect(list, ruleEffect{d, n, known, []string{known.Name}})
 				}
+			}
+			if result.Incomplete {
+				incomplete = append(incomplete, known.Name)
 			}
 		}
 	}
-	return list
+	return list, incomplete
 }
 
 // addRuleEffect keeps one effect for each rule. An opening replaces any other.
@@ -92,8 +111,8 @@ func addRuleEffect(list []ruleEffect, e ruleEffect) []ruleEffect {
 // forwardsLikeDockersBridge reports whether the host is the gateway of a network, on a bridge that weft has made.
 func (f Facts) forwardsLikeDockersBridge(n status.Network, known engine.Network) bool {
 	ownBridge := slices.ContainsFunc(f.Host.Links, func(l link) bool { return l.Name == n.Link && l.Ours && l.Kind == "bridge" })
-	ownWayOut := known.Options["egress_allow"] != "" || strings.Contains(known.Options["egress"], ":") // as in container:NAME
-	return ownBridge && n.Egress == record.EgressDriver && n.Mode != record.ModeRouted && !ownWayOut
+	ownEgress := known.Options["egress_allow"] != "" || strings.Contains(known.Options["egress"], ":") // as in container:NAME
+	return ownBridge && n.Egress == record.EgressDriver && n.Mode != record.ModeRouted && !ownEgress
 }
 
 // bridgeNetwork describes a network, and the same one with Docker's driver.
@@ -135,6 +154,7 @@ func checkUnreachedDrops(f Facts) (list []health.Finding) {
 		x := health.RuleUnreached.Of("rule `"+drop.Rule+"`", "`%s` comes first, and accepts its packets", drop.Earlier)
 		if drop.Command != "" {
 			x = x.Doing("%s", drop.Command)
+			x.Follows += untilReboot
 		}
 		list = append(list, x)
 	}

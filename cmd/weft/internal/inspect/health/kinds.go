@@ -486,8 +486,8 @@ var kinds = map[Code]Kind{
 		Do: "weft network update NETWORK -o host_firewall=true",
 	},
 	RuleBypassed: {
-		Severity: Warning, Title: "a rule of the host closes less with weft than with Docker's bridge",
-		Follows: "connections pass that the rule was written to prevent",
+		Severity: Warning, Title: "weft's packets bypass a rule of the host",
+		Follows: "connections pass that would not with Docker's bridge, or pass under the host's address",
 		Do:      "rewrite the rule: docs/firewall.md, Rules that work differently",
 	},
 	RuleDiffers: {

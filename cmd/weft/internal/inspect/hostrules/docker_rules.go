@@ -19,10 +19,7 @@ var (
 		`(PREROUTING|OUTPUT) (! -d \S+ )?-m addrtype --dst-type LOCAL -j DOCKER(-INGRESS)?`,
 		`DOCKER-ISOLATION\S* -j RETURN`,
 		`DOCKER-INGRESS (-j RETURN|-p \w+ -m \w+ --[sd]port \d+ (-m \w+ --\w+ RELATED,ESTABLISHED )?-j (ACCEPT|DNAT .*))`,
-		`DOCKER (-d \S+ )?(! -s fe80::/10 )?-p \w+ -m \w+ --dport \d+ -j DNAT --to-destination \S+`,
 		`DOCKER -d 127.0.0.0/8 -i loopback0 -j RETURN`,
-		`PREROUTING -d \S+/(32|128) ! -i [^ +]+ (-p \w+ -m \w+ --dport \d+ )?-j DROP`,
-		`PREROUTING -d \S+/(32|128) -i [^ +]+ -j ACCEPT`,
 		`POSTROUTING -s \S+/(32|128) -d \S+/(32|128) -p .* -j MASQUERADE`,
 	)
 	// dockersBridgeRule matches those that do.
@@ -41,6 +38,13 @@ var (
 		`DOCKER-ISOLATION-STAGE-2 -o \S+ -j DROP`,
 		`POSTROUTING (-s \S+ ! -o \S+|-o \S+ -m addrtype --src-type LOCAL) -j (MASQUERADE|SNAT --to-source \S+)`,
 	)
+	// dockersRawRule matches those that keep other hosts from a container's own address.
+	dockersRawRule = anyRule(
+		`PREROUTING -d \S+/(32|128) ! -i [^ +]+ (-p \w+ -m \w+ --dport \d+ )?-j DROP`,
+		`PREROUTING -d \S+/(32|128) -i [^ +]+ -j ACCEPT`,
+	)
+	// hairpinPort matches a published port with userland-proxy=false. Otherwise, the rule names the bridge.
+	hairpinPort = anyRule(`DOCKER (! -s fe80::/10 )?(-d \S+ )?(! -s fe80::/10 )?-p \w+ -m \w+ --dport \d+ -j DNAT --to-destination \S+`)
 	// dropBetween matches the rule for enable_icc=false, if both interfaces are the same.
 	dropBetween = regexp.MustCompile(`^-A (?:DOCKER-)?FORWARD -i ([^ +]+) -o (\S+) -j DROP$`)
 
@@ -54,33 +58,39 @@ func anyRule(patterns ...string) *regexp.Regexp {
 	return regexp.MustCompile(`^-A (` + strings.Join(patterns, "|") + `)$`)
 }
 
-// DockerBridges has the names of the bridges for which Docker has written rules.
-type DockerBridges []string
+// DockerRules tells Docker's rules in iptables from others.
+type DockerRules struct {
+	bridges []string
+	hairpin bool // whether Docker has userland-proxy=false
+}
 
-// FindDockerBridges reads the output of iptables-save.
-func FindDockerBridges(saved string) (names DockerBridges) {
+// Learn reads the output of iptables-save.
+func (d *DockerRules) Learn(saved string) {
 	for _, found := range bridgeInRule.FindAllStringSubmatch(saved, -1) {
-		names = append(names, found[1]+found[2])
+		d.bridges = append(d.bridges, found[1]+found[2])
 	}
-	return names
+	d.hairpin = d.hairpin || strings.Contains(saved, "\n-A OUTPUT -m addrtype --dst-type LOCAL -j DOCKER\n")
 }
 
-// Has reports whether an interface is a bridge of Docker's.
-func (b DockerBridges) Has(name string) bool {
-	return usualBridgeName.MatchString(name) || slices.Contains(b, name)
+// HasBridge reports whether an interface is a bridge of Docker's.
+func (d *DockerRules) HasBridge(name string) bool {
+	return usualBridgeName.MatchString(name) || slices.Contains(d.bridges, name)
 }
 
-// Owns reports whether a line of iptables-save is a rule that Docker writes.
-func (b DockerBridges) Owns(line string) bool {
+// Owns reports whether a line of iptables-save is a rule that Docker writes into that table.
+func (d *DockerRules) Owns(table, line string) bool {
+	if table == "raw" {
+		return dockersRawRule.MatchString(line)
+	}
 	if between := dropBetween.FindStringSubmatch(line); between != nil {
 		return between[1] == between[2]
 	}
-	if dockersGeneralRule.MatchString(line) {
+	if dockersGeneralRule.MatchString(line) || d.hairpin && hairpinPort.MatchString(line) {
 		return true
 	}
 	if !dockersBridgeRule.MatchString(line) {
 		return false
 	}
-	namesOtherInterface := func(o iptrule.Option) bool { return (o.Flag == "-i" || o.Flag == "-o") && !b.Has(o.Value()) }
+	namesOtherInterface := func(o iptrule.Option) bool { return (o.Flag == "-i" || o.Flag == "-o") && !d.HasBridge(o.Value()) }
 	return !slices.ContainsFunc(iptrule.Parse(line), namesOtherInterface)
 }

@@ -12,12 +12,15 @@ var permittingTargets = []string{"ACCEPT", "RETURN", "LOG", "NFLOG", "MASQUERADE
 
 // ParseIptables parses the output of iptables-save.
 func ParseIptables(program, text string) (list []Rule) {
-	place, dockers := program, FindDockerBridges(text)
+	var dockers DockerRules
+	dockers.Learn(text)
+	table := "filter"
 	for line := range strings.SplitSeq(text, "\n") {
-		if table, found := strings.CutPrefix(line, "*"); found {
-			place = strings.TrimSuffix(program+" -t "+table, " -t filter")
+		if name, found := strings.CutPrefix(line, "*"); found {
+			table = name
 		}
-		if strings.HasPrefix(line, "-A ") && !dockers.Owns(line) {
+		if strings.HasPrefix(line, "-A ") && !dockers.Owns(table, line) {
+			place := strings.TrimSuffix(program+" -t "+table, " -t filter")
 			list = append(list, iptablesRule(place, line))
 		}
 	}

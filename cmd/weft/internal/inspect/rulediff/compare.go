@@ -9,20 +9,14 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 )
 
-// mostSteps limits how many rules one comparison evaluates, and so the time that it takes.
-const mostSteps = 10_000_000
-
 // Result is what a comparison has found.
 type Result struct {
 	Differences []Difference // one for each rule
 	Incomplete  bool         // whether the rules were too many to try all samples
-	// Options has the options that would give all outgoing connections the source address that they have with Docker.
-	Options map[string]string
 }
 
 // Compare returns the rules that have another effect on a network if weft is its driver.
-func (f *Firewall) Compare(n Network) Result {
-	result := Result{Options: map[string]string{}}
+func (f *Firewall) Compare(n Network) (result Result) {
 	for _, fam := range []family{ipv4, ipv6} {
 		part := n.only(fam)
 		if len(part.Subnets) == 0 {
@@ -31,9 +25,6 @@ func (f *Firewall) Compare(n Network) Result {
 		c := f.newComparison(fam, part)
 		result.Incomplete = !c.trySamples() || result.Incomplete
 		exactSource := c.commonSource()
-		if exactSource.IsValid() {
-			result.Options[sourceOption(fam)] = exactSource.String()
-		}
 		for _, x := range c.findings {
 			result.add(c.describe(x, exactSource))
 		}
@@ -89,7 +80,7 @@ func (f *Firewall) newComparison(fam family, n Network) *comparison {
 	for _, l := range c.links {
 		switch {
 		case c.isOwnBridge(l.Name):
-		case f.dockerBridges.Has(l.Name):
+		case f.dockers.HasBridge(l.Name):
 			c.otherBridges = append(c.otherBridges, l)
 		case !f.isForContainers(l.Name):
 			c.uplinks = append(c.uplinks, l)
@@ -137,90 +128,12 @@ type traces struct{ docker, weft trace }
 func (c *comparison) followBoth(s sample, options walk) (t traces) {
 	options.ruleset = c.docker
 	t.docker = c.follow(s, options)
-	options.ruleset = c.newerWeft
-	if s.weftIsOlder {
-		options.ruleset = c.olderWeft
+	options.ruleset = c.olderWeft
+	if s.weftIsNewer {
+		options.ruleset = c.newerWeft
 	}
 	t.weft = c.follow(s, options)
 	return t
-}
-
-// trySamples tries the first samples, and variants of each that takes a new way through the rules. It reports whether
-// it has come to an end.
-func (c *comparison) trySamples() (complete bool) {
-	queue := c.firstSamples()
-	queued := map[sample]bool{}
-	ways := map[waypoint]bool{}
-	for ; len(queue) > 0 && c.steps < mostSteps; queue = queue[1:] {
-		s := queue[0]
-		t := c.followBoth(s, walk{})
-		c.noteDockersWay(s, t.docker)
-		c.judge(s, t)
-		if !addWaypoints(ways, s, t) {
-			continue
-		}
-		for _, variant := range c.allVariants(s) {
-			if !queued[variant] {
-				queued[variant] = true
-				queue = append(queue, variant)
-			}
-		}
-	}
-	return len(queue) == 0
-}
-
-// waypoint is a rule that has matched a packet, or the end of a chain.
-type waypoint struct {
-	origin         int
-	withWeft       bool
-	stage          stage
-	base           *chain
-	rule           *rule
-	mark, connMark uint32
-}
-
-// addWaypoints reports whether a sample has any that no other sample of its origin had.
-func addWaypoints(known map[waypoint]bool, s sample, t traces) (anyNew bool) {
-	before := len(known)
-	for i, visits := range [][]visit{t.docker.visits, t.weft.visits} {
-		for _, v := range visits {
-			known[waypoint{s.origin, i == 1, v.packet.stage, v.base, v.rule, v.packet.mark, v.packet.connMark}] = true
-		}
-	}
-	return len(known) > before
-}
-
-// allVariants returns the variants for the administrator's rules that a sample meets. It leaves out those that would
-// only be dropped with both drivers, because lists of banned addresses are long.
-func (c *comparison) allVariants(s sample) (list []sample) {
-	t := c.followBoth(s, walk{records: true})
-	withDocker, withWeft := t.docker.meetings(), t.weft.meetings()
-	for _, visits := range [][]visit{t.docker.visits, t.weft.visits} {
-		for i := range visits {
-			v := &visits[i]
-			if !v.isAdministrators() {
-				continue
-			}
-			_, metWithDocker := withDocker[v.meeting()]
-			_, metWithWeft := withWeft[v.meeting()]
-			dropsForBoth := v.rule.verdict == drop && metWithDocker && metWithWeft && !c.tellsDriversApart(v.rule)
-			if v.matched || !dropsForBoth {
-				list = append(list, c.variants(s, v)...)
-			}
-		}
-		c.steps += len(visits) * recordingSteps
-	}
-	return list
-}
-
-// recordingSteps is how many evaluations of a rule take as long as recording one.
-const recordingSteps = 10
-
-// tellsDriversApart reports whether a rule looks at a mark, or at the name of the bridge.
-func (c *comparison) tellsDriversApart(r *rule) bool {
-	return slices.ContainsFunc(r.conditions, func(cond condition) bool {
-		return cond.field.isMark() || cond.field.isLink() && cond.hasLink(c.network.Docker.Name) != cond.hasLink(c.network.Weft.Name)
-	})
 }
 
 // meeting identifies the visits of two traces that correspond to each other.
@@ -243,8 +156,8 @@ func (t trace) meetings() map[meeting]bool {
 	return matched
 }
 
-// noteDockersWay keeps what the remedies have to preserve.
-func (c *comparison) noteDockersWay(s sample, t trace) {
+// noteDockersPath keeps what the remedies have to preserve.
+func (c *comparison) noteDockersPath(s sample, t trace) {
 	passes := t.passage == passage{}
 	c.worksWithDocker = c.worksWithDocker || passes
 	if passes && s.outgoing {

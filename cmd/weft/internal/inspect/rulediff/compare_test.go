@@ -105,7 +105,8 @@ func shop() Network {
 func report(r Result) string {
 	var lines []string
 	for _, d := range r.Differences {
-		lines = append(lines, fmt.Sprintf("opens=%t intended=%t option=%s `%s` %s; %s", d.Opens, d.Intended, d.Option, d.Rule, d.Explain("shop"), d.Remedy()))
+		lines = append(lines, fmt.Sprintf("opens=%t intended=%t option=%s `%s` %s; %s: %s",
+			d.Opens, d.Intended, d.Option, d.Rule, d.Explain("shop"), d.Advice, d.Command))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -114,7 +115,15 @@ func forwardChain(rules ...string) string {
 	return "chain guard { # handle 1\ntype filter hook forward priority filter; policy accept;\n" + strings.Join(rules, " # handle 7\n") + " # handle 7\n}"
 }
 
-const markClients = "-A PREROUTING -i eth0 -j MARK --set-xmark 0x1/0xffffffff"
+func natChain(rule string) string {
+	return "chain ports {\ntype nat hook prerouting priority dstnat; policy accept;\n" + rule + " # handle 7\n}"
+}
+
+const (
+	setMark     = " -j MARK --set-xmark 0x1/0xffffffff"
+	markClients = "-A PREROUTING -i eth0" + setMark
+	dropMarked  = "-A DOCKER-USER -o eth0 -m mark --mark 0x1 -j DROP"
+)
 
 func TestRuleWithAnotherEffectIsNamedWithItsRemedy(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -122,27 +131,38 @@ func TestRuleWithAnotherEffectIsNamedWithItsRemedy(t *testing.T) {
 		want []string
 	}{
 		"DROP in the chain DOCKER": {host{"first": "-A DOCKER ! -s 10.99.0.9/32 -i eth0 -j DROP"}, []string{
-			"opens=true", "connections to port 8080/tcp of shop pass where Docker blocks them",
-			"type as root: iptables -I DOCKER-USER -o wfb+ ! -s 10.99.0.9/32 -i eth0 -m conntrack --ctstate NEW -j DROP",
+			"opens=true", "connections to ports of shop, such as 8080/tcp, pass where Docker blocks them",
+			" -o wfb+ ! -s 10.99.0.9/32 -i eth0 -m conntrack --ctstate NEW -j DROP",
 		}},
-		"one client of a UDP port":      {host{"first": "-A DOCKER -s 8.8.8.8/32 -p udp -m udp --dport 53 -j REJECT"}, []string{"opens=true", "port 5353/udp"}},
-		"a VPN that is down":            {host{"first": "-A DOCKER -i wg+ -j DROP"}, []string{"opens=true"}},
-		"a match of an unknown module":  {host{"first": "-A DOCKER -m geoip ! --source-country DE -j DROP"}, []string{"opens=true", "-m geoip ! --source-country DE -m"}},
-		"a set that is still empty":     {host{"first": "-A DOCKER -m set --match-set bans src -j DROP", "ipsets": "create bans hash:ip"}, []string{"opens=true"}},
-		"a jump from the chain DOCKER":  {host{"first": "-A DOCKER -j mine\n-A mine -s 8.8.8.8/32 -j DROP"}, []string{"opens=true", "NEW -j mine"}},
-		"a queue in the chain DOCKER":   {host{"first": "-A DOCKER -j NFQUEUE --queue-num 1"}, []string{"opens=false", "may behave differently"}},
-		"a comment for a shell":         {host{"first": `-A DOCKER -m comment --comment "it\'s $(x)" -j DROP`}, []string{`--comment 'it'\''s $(x)' `}},
-		"a kill switch in FORWARD":      {host{"last": "-A FORWARD ! -o wg0 -j REJECT"}, []string{"opens=false intended=true", "can fail"}},
-		"a mark without a mask":         {host{"mangle": markClients, "first": "-A DOCKER-USER -m mark --mark 0x1 -j DROP"}, []string{"opens=true", "iptables -I DOCKER-USER 1 -m mark --mark 0x1/0xefffffff -j DROP && iptables -D DOCKER-USER -m mark --mark 0x1 -j DROP"}},
-		"a mark in a verdict map":       {host{"mangle": markClients, "nft": forwardChain("meta mark vmap { 0x00000001 : drop, 0x00000002 : accept }")}, []string{"opens=true", "handle 7 meta mark & 0xefffffff vmap {"}},
-		"a mark in a logging rule":      {host{"mangle": markClients, "nft": forwardChain(`meta mark 0x00000001 counter log prefix "no accept " level info reject comment "accept"`)}, []string{"opens=true"}},
-		"a mark in a concatenation":     {host{"nft": forwardChain("meta mark . tcp dport { 0x00000001 . 80 } drop")}, []string{"opens=false", "may behave differently"}},
-		"SNAT on the only uplink":       {host{"nat": "-A POSTROUTING -s 172.30.1.0/24 -o eth0 -j SNAT --to-source 10.99.0.77"}, []string{"opens=false", "option=" + plugin.OptionHostIPv4 + "=10.99.0.77", "lose the source address 10.99.0.77"}},
-		"SNAT in the form of Docker's":  {host{"nat": "-A POSTROUTING -s 172.30.1.0/24 ! -o br-0123456789ab -j SNAT --to-source 10.99.0.77"}, []string{"option=" + plugin.OptionHostIPv4, `oifname != "wfb*" snat to 10.99.0.77`}},
-		"SNAT on one of two uplinks":    {host{"nat": "-A POSTROUTING -o eth0 -j SNAT --to-source 10.99.0.77", "links": "4: wg0 inet 10.8.0.1/24"}, []string{"option= ", "host_ipv4=10.99.0.77 would give", `oifname "eth0" snat to 10.99.0.77;`}},
-		"SNAT for mail in a user chain": {host{"nat": "-A POSTROUTING -p tcp -m tcp --dport 25 -j mine\n-A mine -j SNAT --to-source 10.99.0.77"}, []string{"option= ", "th dport 25 snat to"}},
-		"no NAT for IPsec":              {host{"nat": "-A POSTROUTING -m policy --dir out --pol ipsec -j ACCEPT"}, []string{"opens=true", "rt ipsec exists snat to ip saddr;"}},
-		"no NAT for a set":              {host{"nat": "-A POSTROUTING -m set --match-set sites dst -j ACCEPT", "ipsets": "create sites hash:net"}, []string{"opens=true", "repeat the rule in a chain of nftables"}},
+		"one client of a UDP port":         {host{"first": "-A DOCKER -s 8.8.8.8/32 -p udp -m udp --dport 53 -j REJECT"}, []string{"opens=true", "5353/udp"}},
+		"a VPN that is down":               {host{"first": "-A DOCKER -i wg+ -j DROP"}, []string{"opens=true"}},
+		"a match of an unknown module":     {host{"first": "-A DOCKER -m geoip ! --source-country DE -j DROP"}, []string{"opens=true", "-m geoip ! --source-country DE -m"}},
+		"a set that is still empty":        {host{"first": "-A DOCKER -m set --match-set bans src -j DROP", "ipsets": "create bans hash:ip"}, []string{"opens=true"}},
+		"a jump from the chain DOCKER":     {host{"first": "-A DOCKER -j mine\n-A mine -s 8.8.8.8/32 -j DROP"}, []string{"opens=true", "NEW -j mine"}},
+		"a queue in the chain DOCKER":      {host{"first": "-A DOCKER -j NFQUEUE --queue-num 1"}, []string{"opens=false", "may pass or fail"}},
+		"a comment for a shell":            {host{"first": `-A DOCKER -m comment --comment "it\'s $(x)" -j DROP`}, []string{`--comment 'it'\''s $(x)' `}},
+		"a kill switch in FORWARD":         {host{"last": "-A FORWARD ! -o wg0 -j REJECT"}, []string{"opens=false intended=true", "can fail"}},
+		"a mark without a mask":            {host{"mangle": markClients, "first": "-A DOCKER-USER -m mark --mark 0x1 -j DROP"}, []string{"opens=true", "iptables -I DOCKER-USER 1 -m mark --mark 0x1/0xefffffff -j DROP && iptables -D DOCKER-USER -m mark --mark 0x1 -j DROP"}},
+		"a mark in a verdict map":          {host{"mangle": markClients, "nft": forwardChain("meta mark vmap { 0x00000001 : drop, 0x00000002 : accept }")}, []string{"opens=true", "handle 7 meta mark & 0xefffffff vmap {"}},
+		"a mark in a logging rule":         {host{"mangle": markClients, "nft": forwardChain(`meta mark 0x00000001 counter log prefix "no accept " level info reject comment "accept"`)}, []string{"opens=true"}},
+		"a mark in a concatenation":        {host{"nft": forwardChain("meta mark . ip dscp { 0x00000001 . cs1 } drop")}, []string{"opens=false", "may pass or fail"}},
+		"a mark and a port":                {host{"mangle": markClients, "nft": forwardChain("meta mark . tcp dport { 0x00000001 . 80 } drop")}, []string{"opens=true", "give the mark the mask"}},
+		"a range of marks":                 {host{"mangle": markClients, "nft": forwardChain("meta mark < 0x00000010 iifname eth0 drop")}, []string{"opens=true", "meta mark & 0xefffffff < 0x00000010"}},
+		"a mark in an anonymous chain":     {host{"mangle": markClients, "nft": forwardChain("iifname eth0 jump {", "meta mark 0x00000001 drop", "}")}, []string{"opens=true", "give the mark the mask"}},
+		"a kill switch with an exception":  {host{"mangle": "-A PREROUTING -s 172.30.1.2/32 -j RETURN\n-A PREROUTING -s 172.30.1.0/24" + setMark, "first": dropMarked}, []string{"opens=true", "outgoing"}},
+		"a kill switch for a set":          {host{"mangle": "-A PREROUTING -m set --match-set vpn src" + setMark, "first": dropMarked, "ipsets": "create vpn hash:ip\nadd vpn 172.30.1.5"}, []string{"opens=true", "outgoing"}},
+		"an empty chain of fail2ban":       {host{"first": "-A DOCKER -p tcp -j mine\n-A mine -j RETURN"}, []string{"opens=true", "NEW -j mine"}},
+		"a port added to the chain DOCKER": {host{"late": "-A DOCKER -p tcp -m tcp --dport 8001 -j DNAT --to-destination 172.30.1.2:8000"}, []string{"opens=true", "--ctorigdstport 8001 "}},
+		"a forwarded range":                {host{"late": "-A PREROUTING -p udp -m udp --dport 10000:20000 -j DNAT --to-destination 172.30.1.2"}, []string{"-p udp -m conntrack --ctorigdstport 10000:20000 "}},
+		"a forwarded address":              {host{"late": "-A PREROUTING -d 10.99.0.77/32 -j DNAT --to-destination 172.30.1.2"}, []string{"opens=true", "--ctorigdst 10.99.0.77/32 "}},
+		"an address that is left to INPUT": {host{"nat": "-A PREROUTING -d 10.99.0.1/32 -i eth0 -j ACCEPT", "first": "-A INPUT -j DROP"}, []string{"opens=true", "stops only Docker's NAT"}},
+		"SNAT for one container":           {host{"nat": "-A POSTROUTING -s 172.30.1.2/32 -o eth0 -j SNAT --to-source 10.99.0.77"}, []string{"option= "}},
+		"SNAT on the only uplink":          {host{"nat": "-A POSTROUTING -s 172.30.1.0/24 -o eth0 -j SNAT --to-source 10.99.0.77"}, []string{"opens=false", "option=" + plugin.OptionHostIPv4 + "=10.99.0.77", "lose the source address 10.99.0.77"}},
+		"SNAT in the form of Docker's":     {host{"nat": "-A POSTROUTING -s 172.30.1.0/24 ! -o br-0123456789ab -j SNAT --to-source 10.99.0.77"}, []string{"option=" + plugin.OptionHostIPv4, `oifname != "wfb*" snat to 10.99.0.77`}},
+		"SNAT on one of two uplinks":       {host{"nat": "-A POSTROUTING -o eth0 -j SNAT --to-source 10.99.0.77", "links": "4: wg0 inet 10.8.0.1/24"}, []string{"option= ", "host_ipv4=10.99.0.77; otherwise", `oifname "eth0" snat to 10.99.0.77;`}},
+		"SNAT for mail in a user chain":    {host{"nat": "-A POSTROUTING -p tcp -m tcp --dport 25 -j mine\n-A mine -j SNAT --to-source 10.99.0.77"}, []string{"option= ", "th dport 25 snat to"}},
+		"no NAT for IPsec":                 {host{"nat": "-A POSTROUTING -m policy --dir out --pol ipsec -j ACCEPT"}, []string{"opens=true", "rt ipsec exists snat to ip saddr;"}},
+		"no NAT for a set":                 {host{"nat": "-A POSTROUTING -m set --match-set sites dst -j ACCEPT", "ipsets": "create sites hash:net"}, []string{"opens=true", "repeat the rule in a chain of nftables"}},
 	} {
 		for version, saved := range map[string]string{"29": docker29, "20": docker20} {
 			if version == "20" && c.host["mangle"] != "" {
@@ -175,6 +195,10 @@ func TestRuleWithTheSameEffectIsNotNamed(t *testing.T) {
 		"SNAT below Docker's masquerading":   {"late": "-A POSTROUTING -o eth0 -j SNAT --to-source 10.99.0.77"},
 		"SNAT to the first address":          {"nat": "-A POSTROUTING -o eth0 -j SNAT --to-source 10.99.0.1"},
 		"SNAT for a VPN's clients":           {"nat": "-A POSTROUTING -s 10.8.0.0/24 -o eth0 -j SNAT --to-source 10.99.0.77"},
+		"a map of ports for a machine":       {"nft": natChain(`iifname "eth0" dnat ip to tcp dport map { 2222 : 192.168.122.5 . 22 }`)},
+		"an address and port for a machine":  {"nft": natChain("ip daddr . tcp dport { 10.99.0.1 . 2222 } dnat ip to 192.168.122.5")},
+		"high ports for a machine":           {"nft": natChain("tcp dport >= 50000 dnat ip to 192.168.122.5")},
+		"a verdict map of services":          {"nft": natChain("meta l4proto . th dport vmap { tcp . 30080 : goto svc }") + "\nchain svc {\ndnat ip to 10.244.0.5\n}"},
 		"a firewall that knows both bridges": {"nft": forwardChain("ct state vmap { invalid : drop, established : accept }", `iifname { "br-*", "wfb*" } accept`, "ct status dnat accept", "drop")},
 	} {
 		for _, saved := range []string{docker29, docker20} {
@@ -199,7 +223,7 @@ func TestManualsRuleForTheMarkOpensOnlyWhereDockersBridgeWorks(t *testing.T) {
 
 func TestDropInForwardOpensBesideDockersNftablesBackend(t *testing.T) {
 	const saved = "*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -s 8.8.8.8/32 -j DROP\n"
-	if got := report(host{}.firewall(saved).Compare(shop())); !strings.Contains(got, "opens=true") || !strings.Contains(got, "table mangle") {
+	if got := report(host{}.firewall(saved).Compare(shop())); !strings.Contains(got, "opens=true intended=false") || !strings.Contains(got, "-t mangle -A FORWARD") {
 		t.Errorf("got %s", got)
 	}
 }
@@ -227,8 +251,41 @@ func TestOpeningIsFoundBelowThousandsOfBansAndPorts(t *testing.T) {
 		n.Ports = append(n.Ports, Port{"udp", netip.AddrPortFrom(netip.Addr{}, port), netip.AddrPortFrom(n.Ports[0].Container.Addr(), port)})
 	}
 	result := host{"first": bans.String() + "-A DOCKER -s 8.8.8.8/32 -p udp -m udp --dport 15000 -j DROP"}.firewall(docker29).Compare(n)
-	if got := report(result); !strings.Contains(got, "port 15000/udp") || result.Incomplete {
+	if got := report(result); !strings.Contains(got, "15000/udp") || result.Incomplete {
 		t.Errorf("got %s, incomplete: %t", got, result.Incomplete)
+	}
+}
+
+func TestOpeningIsFoundBelowHundredsOfDifferentRules(t *testing.T) {
+	var exceptions strings.Builder
+	for i := range 300 {
+		fmt.Fprintf(&exceptions, "-A DOCKER-USER -s 11.0.%d.%d/32 -p tcp -m tcp --dport %d -j RETURN\n", i/250, i%250+1, 80+i)
+	}
+	result := host{"first": exceptions.String() + "-A DOCKER -s 8.8.8.8/32 -p udp -m udp --dport 53 -j DROP"}.firewall(docker29).Compare(shop())
+	if got := report(result); !strings.Contains(got, "5353/udp") || result.Incomplete {
+		t.Errorf("got %s, incomplete: %t", got, result.Incomplete)
+	}
+}
+
+func TestCopyOfRuleKeepsTheOrderOfDockerUser(t *testing.T) {
+	const (
+		drop      = "-A DOCKER -i eth0 -j DROP"
+		exception = "-A DOCKER -s 8.8.0.0/16 -j ACCEPT\n"
+		copied    = "-o wfb+ -i eth0 -m conntrack --ctstate NEW -j DROP"
+		trusts    = "-A DOCKER-USER -s 8.8.8.8/32 -j ACCEPT\n"
+		returns   = "-A DOCKER-USER -s 9.9.9.9/32 -j RETURN\n"
+	)
+	for rules, want := range map[string]string{
+		trusts + drop: "iptables -A DOCKER-USER " + copied,
+		trusts + "-A DOCKER-USER -j RETURN\n" + drop: "iptables -I DOCKER-USER 2 " + copied,
+		returns + drop:          "iptables -t mangle -A FORWARD " + copied,
+		exception + drop:        "iptables -t mangle -A FORWARD -o wfb+ -s 8.8.0.0/16 -m conntrack --ctstate NEW -j ACCEPT && iptables -t mangle -A FORWARD " + copied,
+		trusts + returns + drop: "",
+	} {
+		differences := host{"first": rules}.firewall(docker29).Compare(shop()).Differences
+		if len(differences) != 1 || differences[0].Command != want {
+			t.Errorf("%s\ngot %s\nwant %s", rules, report(Result{Differences: differences}), want)
+		}
 	}
 }
 
@@ -243,8 +300,8 @@ func TestDropThatAnotherProgramOvertakesIsUnreached(t *testing.T) {
 		host host
 		want string
 	}{
-		"above Docker's": {host{"first": tailscale + jump + drop}, "iptables -t mangle -I FORWARD -i tailscale0 -o wfs+ -j DROP"},
-		"by its subnet":  {host{"first": tailscale + jump + "-A DOCKER-USER -s 100.64.0.0/10 -j REJECT", "links": link}, "iptables -t mangle -I FORWARD -s 100.64.0.0/10 -j DROP"},
+		"above Docker's": {host{"first": tailscale + jump + drop}, "iptables -t mangle -A FORWARD -i tailscale0 -o wfs+ -j DROP"},
+		"by its subnet":  {host{"first": tailscale + jump + "-A DOCKER-USER -s 100.64.0.0/10 -j REJECT", "links": link}, "iptables -t mangle -A FORWARD -s 100.64.0.0/10 -j DROP"},
 		"below Docker's": {host{"first": tailscale + drop, "last": jump}, ""},
 		"with a remedy":  {host{"first": tailscale + jump + drop, "mangle": "-A FORWARD -i tailscale0 -o wfs+ -j DROP"}, ""},
 		"for everybody":  {host{"first": tailscale + jump + "-A DOCKER-USER -o wfs+ -j DROP", "links": link}, ""},

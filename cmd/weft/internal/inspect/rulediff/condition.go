@@ -120,13 +120,32 @@ type addressSet struct {
 	name    string
 	members netipx.IPSetBuilder
 	built   *netipx.IPSet
+	ranges  []netipx.IPRange // of built
+}
+
+// build is due once all members are added.
+func (s *addressSet) build() {
+	if s.built == nil {
+		s.built, _ = s.members.IPSet() // It has left out what is no address.
+		s.ranges = s.built.Ranges()
+	}
 }
 
 func (s *addressSet) has(addr netip.Addr) bool {
-	if s.built == nil {
-		s.built, _ = s.members.IPSet() // It has left out what is no address.
-	}
+	s.build()
 	return s.built.Contains(addr)
+}
+
+// within returns the members that overlap a subnet.
+func (s *addressSet) within(subnet netip.Prefix) []netipx.IPRange {
+	s.build()
+	endsBefore := func(r netipx.IPRange, addr netip.Addr) int { return r.To().Compare(addr) }
+	first, _ := slices.BinarySearchFunc(s.ranges, subnet.Addr(), endsBefore)
+	end := first
+	for end < len(s.ranges) && s.ranges[end].Overlaps(netipx.RangeOfPrefix(subnet)) {
+		end++
+	}
+	return s.ranges[first:end]
 }
 
 // parseAddressRange parses an address, a subnet, or two addresses with a hyphen.

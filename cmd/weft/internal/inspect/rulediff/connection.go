@@ -41,7 +41,7 @@ func (c *comparison) follow(s sample, w walk) trace {
 		if p.source.IsValid() {
 			o.source = p.source.Addr()
 		}
-		fromContainer := s.outgoing || c.firewall.dockerBridges.Has(s.link)
+		fromContainer := s.outgoing || c.firewall.dockers.HasBridge(s.link)
 		o.foreign = fromContainer && !o.source.IsUnspecified() && !slices.Contains(c.local, o.source)
 	}
 	c.steps += w.steps

@@ -19,9 +19,11 @@ type Difference struct {
 	// Option is KEY=VALUE if that option of the network has the same effect as the rule.
 	Option string
 
+	// Advice says what Command is for, or without one, what to do. Both may be empty. The command does not change the
+	// saved rules.
+	Advice, Command string
+
 	finding finding
-	advice  string // what the command does, or without one, what to do
-	command string
 }
 
 var reasons = map[cause]string{
@@ -44,7 +46,7 @@ func (d Difference) Explain(network string) string {
 	var effect string
 	switch {
 	case x.aspect == inDoubt:
-		effect = "may behave differently"
+		effect = "may pass or fail where they do not with Docker"
 	case x.aspect == inRoute:
 		effect = "can take another route"
 	case x.aspect == inMasquerading && d.Opens:
@@ -54,7 +56,7 @@ func (d Difference) Explain(network string) string {
 	case x.aspect != inPassage, x.docker.proxied && x.weft.passage == passage{}:
 		effect = "get another source address"
 	case x.docker.diverted != nil && !x.weft.blocked:
-		effect = "are not redirected"
+		effect = "can reach their server instead of being redirected"
 	case x.weft.diverted != nil:
 		effect = "can be redirected"
 	case x.weft.blocked:
@@ -63,14 +65,6 @@ func (d Difference) Explain(network string) string {
 		effect = "pass where Docker blocks them"
 	}
 	return fmt.Sprintf("%s, so %s %s", reasons[x.cause], x.sample.subject(network), effect)
-}
-
-// Remedy says what to do, or is empty. A command ends it, and does not change the saved rules.
-func (d Difference) Remedy() string {
-	if d.command == "" {
-		return d.advice
-	}
-	return d.advice + ", type as root: " + d.command
 }
 
 // describe words a finding. exactSource is valid if the network's option for the source address can replace its rules.
@@ -82,8 +76,10 @@ func (c *comparison) describe(x finding, exactSource netip.Addr) Difference {
 		d.Intended = true
 		// The manual's rule for a firewall that drops by default is no opening where Docker's bridge did not work at all.
 		d.Opens = d.Opens && (c.worksWithDocker || !c.firewall.asksForWeftsBit())
-	case belowHook, onlyWithWeft, chainPolicy: // weft chooses the place of its hook, and respects kill switches.
-		d.Intended = inForward && (d.Closes || c.firewall.dockersTable(c.family, "filter") == nil)
+	case belowHook, onlyWithWeft, chainPolicy:
+		// weft respects kill switches. And where Docker has no rules in FORWARD, it passes a firewall that drops by default.
+		dropsSome := x.rule.verdict == drop && len(x.rule.conditions) > 0 && len(x.jumps) == 0
+		d.Intended = inForward && (d.Closes || !dropsSome && c.firewall.dockersTable(c.family, "filter") == nil)
 	case unpublishedPort:
 		d.MayBeIntended = true
 	case lateForNAT:
@@ -92,7 +88,7 @@ func (c *comparison) describe(x finding, exactSource netip.Addr) Difference {
 		}
 	default:
 	}
-	d.advice, d.command = c.remedy(x)
+	d.Advice, d.Command = c.remedy(x)
 	return d
 }
 

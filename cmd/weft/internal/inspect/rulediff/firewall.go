@@ -10,10 +10,10 @@ import (
 
 // Firewall has the host's rules, in a form that packets can be followed through.
 type Firewall struct {
-	tables        []*table
-	links         []hostrules.Link
-	dockerBridges hostrules.DockerBridges
-	ipsets        map[string]*addressSet
+	tables  []*table
+	links   []hostrules.Link
+	dockers hostrules.DockerRules
+	ipsets  map[string]*addressSet
 	// created has the position of each table of nftables in the order of their creation, counted from 1.
 	created map[string]int
 }
@@ -25,7 +25,7 @@ func Parse(l hostrules.Listings) *Firewall {
 		f.created[listing.Table] = i + 1
 	}
 	for _, listing := range l.Iptables {
-		f.dockerBridges = append(f.dockerBridges, hostrules.FindDockerBridges(listing.Text)...)
+		f.dockers.Learn(listing.Text)
 	}
 	for _, listing := range l.Iptables {
 		f.tables = append(f.tables, f.parseIptables(listing)...)
@@ -37,7 +37,8 @@ func Parse(l hostrules.Listings) *Firewall {
 	}
 	for _, t := range f.tables {
 		for _, c := range t.chains {
-			c.mergeBans()
+			c.mergeSourceLists()
+			c.expectBans()
 		}
 	}
 	f.tables = append(f.tables, parseRoutingRules(ipv4, l.Routing["-4"]), parseRoutingRules(ipv6, l.Routing["-6"]))

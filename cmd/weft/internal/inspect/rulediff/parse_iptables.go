@@ -120,7 +120,7 @@ func (f *Firewall) iptablesRule(t *table, line string) *rule {
 	switch {
 	case weftsRule.MatchString(line):
 		r.owner = weft
-	case r.verdict != snat && f.dockerBridges.Owns(line): // Administrators write SNAT exactly as Docker does for host_ipv4.
+	case r.verdict != snat && f.dockers.Owns(t.name, line): // Administrators write SNAT exactly as Docker does for host_ipv4.
 		r.owner = docker
 	}
 	return r

@@ -115,6 +115,13 @@ func (t nftTable) parseMatch(name field, words []string, next int) (c condition,
 		next++
 	}
 	value := at(next)
+	if limit, isNumber := parseNumber(at(next + 1)); isNumber && (name.isPort() || name.isMark()) {
+		upTo, below := numberRange{0, limit}, numberRange{0, limit - 1}
+		ranges := map[string]numberRange{"<=": upTo, ">": upTo, "<": below, ">=": below}
+		if r, compares := ranges[value]; compares && ok && limit > 0 {
+			return condition{field: name, negated: value[0] == '>', numbers: []numberRange{r}, mask: mask}, next + 2
+		}
+	}
 	if !ok || slices.Contains([]string{"", ".", "!", "&", "<", ">", "<=", ">="}, value) {
 		return c, 0
 	}
@@ -179,7 +186,7 @@ func (t nftTable) setVerdict(r *rule, words []string) {
 	r.verdict = nftVerdicts[words[0]]
 	switch r.verdict {
 	case jump, goTo:
-		if len(words) < 2 || words[1] == "{" {
+		if len(words) < 2 {
 			r.verdict = unknown
 			return
 		}

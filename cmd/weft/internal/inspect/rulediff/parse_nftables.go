@@ -1,6 +1,7 @@
 package rulediff
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -21,30 +22,36 @@ type nftBlock struct {
 	lines      []string
 }
 
-// splitBlocks returns the parts of a table. It leaves out the rules of anonymous chains.
-func splitBlocks(listing string) (blocks []nftBlock) {
-	const inTable, inBlock = 1, 2
-	depth := 0
+// splitBlocks returns the parts of a table. An anonymous chain becomes a chain of its own.
+func splitBlocks(listing string) (blocks []*nftBlock) {
+	var open []*nftBlock // the table, and the blocks within it that the line is in
 	for line := range strings.Lines(listing) {
 		line = strings.TrimSpace(line)
 		bare, _, _ := strings.Cut(line, " # handle ")
 		words := strings.Fields(bare)
-		opens := strings.HasSuffix(bare, "{")
 		switch {
 		case strings.HasPrefix(bare, "}"):
-			depth--
-		case depth == inTable && opens:
-			blocks = append(blocks, nftBlock{kind: words[0], name: strings.Trim(words[max(len(words)-2, 0)], `"`)})
-		case depth == inBlock && len(blocks) > 0:
-			last := &blocks[len(blocks)-1]
-			last.lines = append(last.lines, line)
-		}
-		if opens {
-			depth++
+			open = open[:max(len(open)-1, 0)]
+		case !strings.HasSuffix(bare, "{"):
+			if len(open) > 0 {
+				open[len(open)-1].lines = append(open[len(open)-1].lines, line)
+			}
+		case len(open) < 2:
+			open = append(open, &nftBlock{kind: words[0], name: strings.Trim(words[max(len(words)-2, 0)], `"`)})
+			blocks = append(blocks, open[len(open)-1])
+		default:
+			outer := open[len(open)-1]
+			inner := &nftBlock{kind: "chain", name: fmt.Sprintf("%s%s%d", outer.name, anonymousSuffix, len(outer.lines))}
+			outer.lines = append(outer.lines, strings.TrimSuffix(bare, "{")+inner.name)
+			open = append(open, inner)
+			blocks = append(blocks, inner)
 		}
 	}
 	return blocks
 }
+
+// anonymousSuffix is in the names that anonymous chains get here. No command can name such a chain.
+const anonymousSuffix = "(anonymous)"
 
 // elements returns the elements of a set or map, in braces.
 func (b nftBlock) elements() string {
@@ -97,7 +104,7 @@ func (f *Firewall) leftToIptables(t *table, chainName string) bool {
 	return slices.ContainsFunc(f.tables, listed) || t.name == "filter" && chainName == "FORWARD"
 }
 
-func (t nftTable) addChain(b nftBlock) {
+func (t nftTable) addChain(b *nftBlock) {
 	c := t.ensureChain(b.name)
 	place := "nft " + string(t.family) + " " + t.name + " " + c.name + ": "
 	for _, line := range b.lines {
@@ -110,9 +117,9 @@ func (t nftTable) addChain(b nftBlock) {
 			}
 			continue
 		}
-		for _, words := range t.expandVerdictMap(nftWords(body)) {
+		for _, words := range t.expand(nftWords(body)) {
 			r := &rule{chain: c, text: place + strings.Join(strings.Fields(body), " "), line: body}
-			r.number, _ = strconv.Atoi(handle) // Without a handle, no command can replace the rule.
+			r.number, _ = strconv.Atoi(handle) // Without one, no command can replace the rule.
 			t.parseRule(r, words)
 			c.rules = append(c.rules, r)
 		}
@@ -127,6 +134,70 @@ func parsePriority(base, offset string) int {
 	}
 	added, _ := strconv.Atoi(offset) // It may be empty.
 	return priority + added
+}
+
+// expand returns simpler rules that together have the effect of one.
+func (t nftTable) expand(words []string) (rules [][]string) {
+	for _, rule := range t.expandVerdictMap(words) {
+		rules = append(rules, t.expandConcatenation(t.withMapKeys(rule))...)
+	}
+	return rules
+}
+
+// withMapKeys adds a condition to a rule such as "dnat to tcp dport map { 2222 : … }", which applies only to the keys.
+func (t nftTable) withMapKeys(words []string) []string {
+	statement, to, end := slices.IndexFunc(words, isVerdict), slices.Index(words, "to"), slices.Index(words, "map")
+	if statement < 0 || to < statement || end < to || end+1 == len(words) {
+		return words
+	}
+	var keys []string
+	for _, element := range t.values(words[end+1]) {
+		key, _, _ := strings.Cut(element, " : ")
+		keys = append(keys, key)
+	}
+	return slices.Concat(words[:statement], words[to+1:end], []string{"{ " + strings.Join(keys, ", ") + " }"}, words[statement:])
+}
+
+// expandConcatenation returns a rule for each element of a match such as "ip daddr . tcp dport { … }", or the rule itself
+// if the match is of another form, or has very many elements or none.
+func (t nftTable) expandConcatenation(words []string) (rules [][]string) {
+	const mostElements = 256
+	unchanged := [][]string{words}
+	start := 0
+	for ; start < len(words) && !isVerdict(words[start]); start++ {
+		if _, length := selectorAt(words[start:]); length > 0 && start+length < len(words) && words[start+length] == "." {
+			break
+		}
+	}
+	var parts [][]string
+	next := start
+	for {
+		_, length := selectorAt(words[next:])
+		if length == 0 || next+length == len(words) {
+			return unchanged
+		}
+		parts = append(parts, words[next:next+length])
+		next += length + 1
+		if words[next-1] != "." {
+			break
+		}
+	}
+	elements := t.values(words[next-1])
+	if len(elements) == 0 || len(elements) > mostElements {
+		return unchanged
+	}
+	for _, element := range elements {
+		values := strings.Split(element, " . ")
+		if len(values) != len(parts) {
+			return unchanged
+		}
+		rule := slices.Clone(words[:start])
+		for i, part := range parts {
+			rule = slices.Concat(rule, part, []string{values[i]})
+		}
+		rules = append(rules, append(rule, words[next:]...))
+	}
+	return rules
 }
 
 // expandVerdictMap returns a rule for each element of a rule's vmap, or the rule itself.

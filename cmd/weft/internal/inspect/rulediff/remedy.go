@@ -21,7 +21,7 @@ func (c *comparison) remedy(x finding) (advice, command string) {
 	case lateForNAT:
 		return c.earlierNAT(x)
 	case belowHook:
-		return "put the rule into the chain FORWARD of the table mangle", ""
+		return copyFromForward(x)
 	case exemptsFromDNAT:
 		return "filter these connections in " + userChain + " instead", ""
 	case unpublishedPort:
@@ -37,42 +37,88 @@ func (c *comparison) remedy(x finding) (advice, command string) {
 	return "", ""
 }
 
-// copyFromDockersChain returns the same rule for DOCKER-USER. If it has exceptions above it, the copies go to the table
-// mangle: an ACCEPT in DOCKER-USER would skip the administrator's other rules there.
+// copyFromDockersChain returns commands that repeat the administrator's rules of a chain, up to the last that weft's
+// packets miss. They go to the end of DOCKER-USER, which is what precedes Docker's chains. They go to the table mangle if
+// a RETURN in DOCKER-USER would skip them, or if an ACCEPT among them would skip the isolation of Docker's networks.
 func (c *comparison) copyFromDockersChain(x finding) (advice, command string) {
-	const move = "move the rule to " + userChain
-	r, t := x.rule, x.rule.chain.table
-	if !x.opens() && r.verdict != unknown && len(r.marks) == 0 || r.chain.table.chain(userChain) == nil {
+	const purpose, move = "to repeat it for weft's packets", "move the rule to " + userChain
+	t := x.rule.chain.table
+	users := t.chain(userChain)
+	if users == nil || !x.opens() && x.rule.verdict != unknown && len(x.rule.marks) == 0 {
 		return move, ""
 	}
-	var exceptions []*rule
-	for _, above := range r.chain.rules[:slices.Index(r.chain.rules, r)] {
-		if above.owner == administrator && (above.verdict == accept || above.verdict == jump) {
-			exceptions = append(exceptions, above)
-		}
-	}
-	if len(exceptions) == 0 {
-		return "to add it for weft's packets", shellLine(slices.Concat([]string{t.program, "-I"}, placeInUserChain(r), c.copyForWeft(r))...)
-	}
+	rules := c.rulesToCopy(x.rule.chain)
+	onlyForFilter := func(r *rule) bool { return r.jumpTo != nil || r.verdict == unknown }
+	fitsMangle := !slices.ContainsFunc(rules, onlyForFilter) && !mayAccept(users.rules, deepestJump)
+	fitsUserChain := !slices.ContainsFunc(users.rules, func(r *rule) bool { return r.verdict == goTo || r.verdict == back && len(r.conditions) > 0 })
 	var commands []string
-	for _, copied := range append(exceptions, r) {
-		if copied.jumpTo != nil || copied.verdict == unknown {
-			return move + ", with the rules above it", ""
+	for i, r := range rules {
+		switch {
+		case fitsMangle && (!fitsUserChain || mayAccept(rules, deepestJump)):
+			commands = append(commands, shellLine(append([]string{t.program, "-t", "mangle", "-A", "FORWARD"}, dropInsteadOfReject(c.copyForWeft(r))...)...))
+		case fitsUserChain:
+			commands = append(commands, shellLine(append(appendToUserChain(users, i), c.copyForWeft(r)...)...))
+		default:
+			return move + ", above the rules there that return", ""
 		}
-		commands = append(commands, shellLine(t.program, "-t", "mangle", "-A", "FORWARD")+" "+shellLine(dropInsteadOfReject(c.copyForWeft(copied))...))
 	}
-	return "to add it for weft's packets, with its exceptions", strings.Join(commands, " && ")
+	return purpose, strings.Join(commands, " && ")
 }
 
-// placeInUserChain returns the top of DOCKER-USER, or for a rule that reads a mark, the place below those that write one.
-func placeInUserChain(r *rule) []string {
-	readsMark := slices.ContainsFunc(r.conditions, func(c condition) bool { return c.field.isMark() })
-	for _, present := range slices.Backward(r.chain.table.chain(userChain).rules) {
-		if readsMark && len(present.marks) > 0 {
-			return []string{userChain, strconv.Itoa(present.number + 1)}
+// rulesToCopy returns the administrator's rules of a chain of Docker's that can match the network's packets, up to the
+// last one that a finding names.
+func (c *comparison) rulesToCopy(from *chain) (list []*rule) {
+	end := 0
+	for _, x := range c.findings {
+		end = max(end, slices.Index(from.rules, x.rule)+1)
+	}
+	forOtherBridge := func(cond condition) bool {
+		return from.name == "DOCKER" && cond.field == outLink && cond.hasLink(c.network.Docker.Name) == cond.negated
+	}
+	for _, r := range from.rules[:end] {
+		if r.owner == administrator && !slices.ContainsFunc(r.conditions, forOtherBridge) {
+			list = append(list, r)
 		}
 	}
-	return []string{userChain}
+	return list
+}
+
+// mayAccept reports whether any of the rules accepts, or leads to one that does.
+func mayAccept(rules []*rule, depth int) bool {
+	return slices.ContainsFunc(rules, func(r *rule) bool {
+		return r.verdict == accept || r.jumpTo != nil && depth > 0 && mayAccept(r.jumpTo.rules, depth-1)
+	})
+}
+
+// appendToUserChain begins a command that adds a rule to the end of DOCKER-USER, after a number of other new ones. Before
+// Docker 28.2, that chain ends with a RETURN.
+func appendToUserChain(users *chain, earlier int) []string {
+	for _, r := range users.rules {
+		if r.verdict == back && len(r.conditions) == 0 {
+			return []string{users.table.program, "-I", userChain, strconv.Itoa(r.number + earlier)}
+		}
+	}
+	return []string{users.table.program, "-A", userChain}
+}
+
+// copyFromForward returns a command that repeats a DROP of FORWARD in the table mangle.
+func copyFromForward(x finding) (advice, command string) {
+	const move = "put the rule and its exceptions into the chain FORWARD of the table mangle"
+	r := x.rule
+	if r.verdict != drop || r.chain != x.base {
+		return move, ""
+	}
+	isException := func(above *rule) bool { return above.owner == administrator && mayAccept([]*rule{above}, deepestJump) }
+	if slices.ContainsFunc(r.chain.rules[:slices.Index(r.chain.rules, r)], isException) {
+		return move, ""
+	}
+	return "to repeat it where weft's packets meet it", copyToMangle(r)
+}
+
+// copyToMangle returns a command that adds a rule for forwarded packets to the table mangle.
+func copyToMangle(r *rule) string {
+	words := dropInsteadOfReject(iptrule.Words(r.line)[2:])
+	return shellLine(append([]string{r.chain.table.program, "-t", "mangle", "-A", "FORWARD"}, words...)...)
 }
 
 // copyForWeft returns the arguments of a rule in a chain of Docker's, so that it matches the same packets of weft's in
@@ -87,6 +133,9 @@ func (c *comparison) copyForWeft(r *rule) []string {
 		}
 	}
 	target := slices.IndexFunc(words, func(word string) bool { return word == "-j" || word == "-g" })
+	if target < 0 {
+		target = len(words)
+	}
 	if r.verdict == back { // In a chain of Docker's, that leads past the rules that accept.
 		words[target+1] = "DROP"
 	}
@@ -112,22 +161,41 @@ func dropInsteadOfReject(words []string) []string {
 	return words
 }
 
-// closeForwardedPort returns a rule that drops what the administrator's rules in DOCKER-USER do not accept.
+// closeForwardedPort returns a rule that drops the connections which a rule forwards, unless DOCKER-USER accepts them.
 func (c *comparison) closeForwardedPort(x finding) (advice, command string) {
+	advice = "drop them at the end of " + userChain
 	t := c.firewall.dockersTable(c.family, "filter")
-	if !x.opens() || t == nil || t.chain(userChain) == nil {
+	if !x.opens() {
 		return "", ""
 	}
-	place := []string{"-A", userChain}
-	for _, r := range t.chain(userChain).rules {
-		if r.verdict == back && len(r.conditions) == 0 {
-			place = []string{"-I", userChain, strconv.Itoa(r.number)}
-			break
+	forwarded := forwardedConnections(x)
+	if t == nil || t.chain(userChain) == nil || forwarded == nil {
+		return advice, ""
+	}
+	rule := slices.Concat([]string{"-o", c.network.Weft.pattern()}, forwarded, []string{"--ctstate", "NEW", "-j", "DROP"})
+	return "to " + advice, shellLine(append(appendToUserChain(t.chain(userChain), 0), rule...)...)
+}
+
+// forwardedConnections returns the options of iptables that select the connections of a rule for DNAT by their original
+// destination, or nil. They end within the match conntrack.
+func forwardedConnections(x finding) (options []string) {
+	for _, cond := range x.rule.conditions {
+		switch {
+		case cond.field == dstPort && (cond.negated || len(cond.numbers) > 1):
+			return nil
+		case cond.field == dstPort:
+			ports := strconv.Itoa(int(cond.numbers[0].first))
+			if cond.numbers[0].last > cond.numbers[0].first {
+				ports += ":" + strconv.Itoa(int(cond.numbers[0].last))
+			}
+			return []string{"-p", x.sample.protocol, "-m", "conntrack", "--ctorigdstport", ports}
+		case cond.field == dstAddr && !cond.negated && len(cond.addresses) == 1:
+			if prefix, ok := cond.addresses[0].Prefix(); ok {
+				options = []string{"-m", "conntrack", "--ctorigdst", prefix.String()}
+			}
 		}
 	}
-	port := strconv.Itoa(int(x.sample.target.Port()))
-	rule := []string{"-o", c.network.Weft.pattern(), "-p", x.sample.protocol, "-m", "conntrack", "--ctstate", "NEW", "--ctorigdstport", port, "-j", "DROP"}
-	return "to keep it closed", shellLine(slices.Concat([]string{t.program}, place, rule)...)
+	return options
 }
 
 // plainWord matches the words that a shell takes as they are.

@@ -19,7 +19,7 @@ var (
 	// copyMask matches the masks with which CONNMARK copies a mark.
 	copyMask = regexp.MustCompile(`(--nfmask|--ctmask) (0x[0-9a-f]+)`)
 	// nftMarkMatch matches a comparison of a mark up to its operator, or to the beginning of its value.
-	nftMarkMatch = regexp.MustCompile(`((?:meta|ct) mark)(?: & (0x[0-9a-f]+))? (0x|==|!=|\{|@|vmap)`)
+	nftMarkMatch = regexp.MustCompile(`((?:meta|ct) mark)(?: & (0x[0-9a-f]+))? (0x|\{|@|==|!=|<|>|vmap)`)
 	// nftMarkConstant matches a statement that overwrites the packet's mark.
 	nftMarkConstant = regexp.MustCompile(`meta mark set (0x[0-9a-f]+)`)
 )
@@ -33,12 +33,12 @@ func maskedReplacement(r *rule) (advice, command string) {
 		masked = maskNftMarks(r.line)
 	}
 	switch {
-	case masked == r.line:
+	case masked == r.line, strings.Contains(r.chain.name, anonymousSuffix), t.program == "nft" && r.number == 0:
 		return fmt.Sprintf("give the mark the mask %#x", otherBits), ""
 	case t.program == "nft":
 		return purpose, shellLine("nft", fmt.Sprintf("replace rule %s %s %s handle %d %s", t.family, t.name, r.chain.name, r.number, masked))
 	case t.isIptables():
-		// -R would replace another rule if the numbers have changed meanwhile.
+		// -R would replace another rule if the numbers have changed meanwhile. The other remedies do not change them.
 		insert := fmt.Sprintf("%s -I %s %d %s", t.command(), shellLine(r.chain.name), r.number, shellLine(iptrule.Words(masked)[2:]...))
 		return purpose, fmt.Sprintf("%s && %s -D %s", insert, t.command(), shellLine(iptrule.Words(r.line)[1:]...))
 	}
@@ -74,7 +74,7 @@ func maskNftMarks(line string) string {
 			return match
 		}
 		rest := parts[3]
-		if rest != "vmap" && rest != "==" && rest != "!=" {
+		if rest == "0x" || rest == "{" || rest == "@" {
 			rest = "== " + rest
 		}
 		return fmt.Sprintf("%s & %#x %s", parts[1], mask&otherBits, rest)

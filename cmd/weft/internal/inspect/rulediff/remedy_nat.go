@@ -14,11 +14,11 @@ var earlierPriorities = map[string]int{prerouting: -110, postrouting: 90}
 func (c *comparison) earlierNAT(x finding) (advice, command string) {
 	hook := x.base.hook
 	option := ""
+	visits := slices.DeleteFunc(slices.Clone(c.natRules), func(v visit) bool { return v.base != x.base || v.rule.jumpTo != nil })
 	if x.rule.verdict == snat && slices.Contains(c.local, x.rule.to.Addr()) {
-		option = fmt.Sprintf("the option %s=%s would give that address to all outgoing connections; ", sourceOption(c.family), x.rule.to.Addr())
+		option = fmt.Sprintf("to give that address to all outgoing connections, set the option %s=%s; otherwise, ", sourceOption(c.family), x.rule.to.Addr())
 	}
 	advice = fmt.Sprintf("%srepeat the rule in a chain of nftables with the type nat and the priority %d", option, earlierPriorities[hook])
-	visits := slices.DeleteFunc(slices.Clone(c.natRules), func(v visit) bool { return v.base != x.base || v.rule.jumpTo != nil })
 	slices.SortFunc(visits, func(a, b visit) int { return slices.Compare(a.position(), b.position()) })
 	var rules []string
 	for _, v := range visits {

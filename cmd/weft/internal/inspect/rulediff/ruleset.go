@@ -10,6 +10,7 @@ type ruleset struct {
 	bridge   string
 	byHook   map[string][]*chain // the base chains, in the order in which a packet passes them
 	replaced map[*chain][]*rule  // the chains whose rules differ from the host's
+	wefts    *table              // nil with Docker's rules
 }
 
 func (f *Firewall) newRuleset(fam family, bridge string) *ruleset {
@@ -43,6 +44,11 @@ func compareChains(a, b *chain) int {
 		return c.priority
 	}
 	return cmp.Or(cmp.Compare(inHook(a), inHook(b)), cmp.Compare(a.priority, b.priority), cmp.Compare(b.table.created, a.table.created))
+}
+
+// sharesPriorityWithWeft reports whether only their ages decide the order of a base chain and one of weft's.
+func (rs *ruleset) sharesPriorityWithWeft(c *chain) bool {
+	return slices.ContainsFunc(rs.wefts.chains, func(own *chain) bool { return own.hook == c.hook && own.nat == c.nat && own.priority == c.priority })
 }
 
 func (rs *ruleset) rulesOf(c *chain) []*rule {

@@ -35,7 +35,7 @@ type sample struct {
 	server         netip.AddrPort // the container's end, if target is a published port
 	bound          bool           // whether that port is on one address only
 	assumed        assumptions
-	weftIsOlder    bool // whether weft's chains follow others of the same priority
+	weftIsNewer    bool // whether weft's chains precede others of the same priority
 }
 
 func (s sample) peer() netip.Addr {
@@ -59,7 +59,10 @@ func (s sample) subject(network string) string {
 	if s.outgoing {
 		return "outgoing connections of " + network
 	}
-	return fmt.Sprintf("connections to port %d/%s of %s", s.target.Port(), s.protocol, network)
+	if !s.server.IsValid() {
+		return "the connections that it forwards to " + network
+	}
+	return fmt.Sprintf("connections to ports of %s, such as %d/%s,", network, s.target.Port(), s.protocol)
 }
 
 // firstSamples returns an outgoing connection, one to each published port, and one to a port that only a rule of the
@@ -78,7 +81,7 @@ func (c *comparison) firstSamples() (list []sample) {
 		link: uplink.Name, protocol: "tcp",
 		client: netip.AddrPortFrom(peer, clientPort), target: netip.AddrPortFrom(uplink.Addrs[0].Addr(), serverPort),
 	}
-	kinds := []sample{outgoing, unpublished}
+	list = []sample{outgoing, unpublished}
 	for _, p := range c.network.Ports {
 		s := unpublished
 		s.protocol, s.server, s.bound = p.Protocol, p.Container, !p.onAllAddresses()
@@ -86,16 +89,13 @@ func (c *comparison) firstSamples() (list []sample) {
 		if s.bound {
 			s.target = p.Host
 		}
-		kinds = append(kinds, s)
+		list = append(list, s)
 		if len(c.otherBridges) > 0 {
-			kinds = append(kinds, c.onLink(s, c.otherBridges[0].Name))
+			list = append(list, c.onLink(s, c.otherBridges[0].Name))
 		}
 	}
-	for _, s := range kinds {
-		for _, s.weftIsOlder = range []bool{false, true} {
-			s.origin = len(list)
-			list = append(list, s)
-		}
+	for i := range list {
+		list[i].origin = i
 	}
 	return list
 }
@@ -169,7 +169,7 @@ func (f *Firewall) linksOf(fam family) (list []hostrules.Link) {
 // isForContainers reports whether a name, or its beginning, is that of an interface of Docker's or weft's.
 func (f *Firewall) isForContainers(name string) bool {
 	beginsWith := func(start string) bool { return strings.HasPrefix(name, start) }
-	return name == "br-" || f.dockerBridges.Has(name) || slices.ContainsFunc([]string{"wf", "veth", "docker"}, beginsWith)
+	return name == "br-" || f.dockers.HasBridge(name) || slices.ContainsFunc([]string{"wf", "veth", "docker"}, beginsWith)
 }
 
 // neighborOn returns another address of a link's subnet. It fails if the subnet has none.

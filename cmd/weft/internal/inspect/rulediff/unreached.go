@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
-	"github.com/weftnet/weft/internal/iptrule"
 )
 
 // UnreachedDrop is a rule in DOCKER-USER whose packets are all accepted before they get there.
@@ -26,17 +25,21 @@ func (f *Firewall) UnreachedDrops() (list []UnreachedDrop) {
 			continue
 		}
 		rs := f.newRuleset(fam, "")
-		var exceptions []*rule
+		hasExceptions := false
 		for _, r := range t.chain(userChain).rules {
-			if r.verdict == accept || r.verdict == back {
-				exceptions = append(exceptions, r)
-			}
+			hasExceptions = hasExceptions || r.verdict == back || mayAccept([]*rule{r}, deepestJump)
 			if r.verdict != drop {
 				continue
 			}
-			if earlier := f.overtakingRule(rs, fam, r); earlier != nil {
-				list = append(list, UnreachedDrop{r.text, earlier.text, copyToMangle(r, exceptions)})
+			earlier := f.overtakingRule(rs, fam, r)
+			if earlier == nil {
+				continue
 			}
+			unreached := UnreachedDrop{Rule: r.text, Earlier: earlier.text}
+			if !hasExceptions {
+				unreached.Command = copyToMangle(r)
+			}
+			list = append(list, unreached)
 		}
 	}
 	return list
@@ -47,15 +50,6 @@ func acceptsBeforeUserChain(t *table) bool {
 	rules := t.ensureChain("FORWARD").rules
 	end := slices.IndexFunc(rules, func(r *rule) bool { return r.jumpTo != nil && r.jumpTo.name == userChain })
 	return slices.ContainsFunc(rules[:max(end, 0)], func(r *rule) bool { return r.verdict == accept || r.jumpTo != nil })
-}
-
-// copyToMangle returns a command that inserts a rule into the table mangle, unless it may depend on exceptions.
-func copyToMangle(r *rule, exceptions []*rule) string {
-	if len(exceptions) > 0 {
-		return ""
-	}
-	words := dropInsteadOfReject(iptrule.Words(r.line)[2:])
-	return shellLine(append([]string{r.chain.table.program, "-t", "mangle", "-I", "FORWARD"}, words...)...)
 }
 
 // overtakingRule returns the rule of FORWARD by which all packets for a rule of DOCKER-USER pass it by, or nil.

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	"go4.org/netipx"
 )
 
 // variants returns samples that a rule treats in another way than this one: one that meets all its conditions, or for a
@@ -62,7 +64,7 @@ func (c *comparison) invertAddress(s sample, cond *condition, p *packet) (change
 		s.assumed = s.assumed.toggled(cond.set.name)
 		return s, true
 	}
-	for _, addr := range slices.Concat(cond.someAddresses(), []netip.Addr{distantPeers[c.family], c.network.gateway().Next()}, c.local) {
+	for _, addr := range slices.Concat(cond.someAddresses(), []netip.Addr{distantPeers[c.family]}, c.containerAddresses(cond), c.local) {
 		if familyOf(addr) != c.family || cond.hasAddress(addr) == cond.hasAddress(present) {
 			continue
 		}
@@ -92,6 +94,25 @@ func (c *condition) someAddresses() (list []netip.Addr) {
 			list = append(list, r.From())
 		} else {
 			list = append(list, r.From().Next(), r.To().Prev())
+		}
+	}
+	return list
+}
+
+// containerAddresses returns addresses of the network: near both ends of its subnets, and next to the ends of each
+// part that a condition selects.
+func (c *comparison) containerAddresses(cond *condition) (list []netip.Addr) {
+	for _, subnet := range c.network.Subnets {
+		whole := netipx.RangeOfPrefix(subnet)
+		list = append(list, whole.From().Next().Next(), whole.To().Prev())
+		selected := cond.addresses
+		if cond.set != nil {
+			selected = cond.set.within(subnet)
+		}
+		for _, r := range selected {
+			if whole.Overlaps(r) {
+				list = append(list, r.From(), r.From().Next(), r.To().Next())
+			}
 		}
 	}
 	return list
@@ -157,11 +178,11 @@ func (c *comparison) onLink(s sample, name string) sample {
 func (c *comparison) invertPort(s sample, cond *condition, p *packet) (changed sample, ok bool) {
 	ofClient := cond.field != origDstPort && (cond.field == srcPort) != p.stage.isReply()
 	present := cond.hasNumber(uint32(p.port(cond.field)))
-	candidates := []uint32{clientPort}
+	var candidates []uint32
 	for _, r := range cond.numbers {
 		candidates = append(candidates, r.first, r.last, r.last+1, r.first-1)
 	}
-	for _, n := range candidates {
+	for _, n := range append(candidates, clientPort) {
 		if n == 0 || n > math.MaxUint16 || cond.hasNumber(n) == present {
 			continue
 		}

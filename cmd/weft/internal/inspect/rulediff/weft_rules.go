@@ -29,6 +29,7 @@ func (f *Firewall) withWeftsRules(fam family, n Network, created int) *ruleset {
 			r.owner = weft
 		}
 	}
+	rs.wefts = own
 	rs.add(own)
 	return rs
 }

@@ -35,11 +35,11 @@ func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Co
 		if err != nil {
 			return p, err
 		}
+		effects, notes := sc.ruleEffects(containers, before, after)
 		p.Changes = slices.Concat(sc.networkChanges(before, after), sc.mtuChanges(ctx, before, after), names,
 			sc.predictPorts(*b, containers, after), p.Changes, sc.skippedRules(containers, before, after),
-			sc.ruleEffects(containers, before, after),
-			sc.engineChanges(containers, before, after))
-		p.Notes = sc.unknownPorts(before, after, major)
+			effects, sc.engineChanges(containers, before, after))
+		p.Notes = append(sc.unknownPorts(before, after, major), notes...)
 	}
 	p.Changes = append(p.Changes, sc.hostRouteChanges(ctx, b, containers, before, after)...)
 	for _, c := range p.Changes {

@@ -21,33 +21,65 @@ var (
 
 const unknownHostPort = 32768
 
-// ruleEffects returns the host's rules that still match a network after the move, but have another effect.
-func (sc Scope) ruleEffects(containers []engine.Container, before, after Networks) (list []Change) {
+// ruleEffect is a change with its remedy.
+type ruleEffect struct {
+	Change
+	advice, command string
+}
+
+// ruleEffects returns the host's rules that still match a network after the move, but have another effect. The notes
+// say what holds for all of their commands.
+func (sc Scope) ruleEffects(containers []engine.Container, before, after Networks) (list []Change, notes []string) {
+	var harmless, openings []ruleEffect
 	for _, name := range sc.Moved(before, after) {
 		result := sc.compareRules(name, containers, before, after)
 		lost := sc.lostRules(name, before[name], after)
 		for _, d := range result.Differences {
-			change := sc.ruleEffect(name, d)
-			saysAsMuch := func(c Change) bool { return c.Subject == lostRuleSubject(d.Rule, name) && (c.Opens || !change.Opens) }
-			if !slices.ContainsFunc(lost, saysAsMuch) {
-				list = append(list, change)
+			e := sc.effectOf(name, d)
+			saysAsMuch := func(c Change) bool { return c.Subject == lostRuleSubject(d.Rule, name) && (c.Opens || !e.Opens) }
+			switch {
+			case slices.ContainsFunc(lost, saysAsMuch):
+			case e.Opens:
+				openings = append(openings, e)
+			default:
+				harmless = append(harmless, e)
 			}
 		}
 		if result.Incomplete {
-			text := "the host has too many rules to follow all connections of " + name + " through them; check its ports afterwards"
-			list = append(list, Change{Subject: text, Text: text})
+			notes = append(notes, "Warning: the firewall has too many rules to try all of them with "+name+". Check its ports after the move.")
 		}
 	}
-	return list
+	effects := append(harmless, openings...) // the order in which the plan shows them
+	for i, e := range effects {
+		list = append(list, e.withRemedy(effects[i+1:]))
+	}
+	if slices.ContainsFunc(effects, func(e ruleEffect) bool { return e.command != "" }) {
+		notes = append(notes, "The commands for the firewall last until a reboot. Make the same changes in the script or file that your rules come from.")
+	}
+	return list, notes
 }
 
-func (sc Scope) ruleEffect(network string, d rulediff.Difference) Change {
+func (sc Scope) effectOf(network string, d rulediff.Difference) ruleEffect {
 	if sc.Undo {
 		text := fmt.Sprintf("the rule `%s` has another effect on %s with Docker's driver than with weft", d.Rule, network)
-		return Change{text, text, d.Closes}
+		return ruleEffect{Change: Change{text, text, d.Closes}}
 	}
-	subject := fmt.Sprintf("the rule `%s` %s", d.Rule, d.Explain(network))
-	return Change{subject, strings.TrimSuffix(subject+"; "+d.Remedy(), "; "), d.Opens}
+	text := fmt.Sprintf("the rule `%s` %s", d.Rule, d.Explain(network))
+	return ruleEffect{Change{text, text, d.Opens}, d.Advice, d.Command}
+}
+
+// withRemedy adds the advice, and the command on a line of its own. A command that a later line has too is left to that.
+func (e ruleEffect) withRemedy(later []ruleEffect) Change {
+	switch {
+	case e.advice == "":
+	case e.command == "":
+		e.Text += "; " + e.advice
+	case slices.ContainsFunc(later, func(o ruleEffect) bool { return o.command == e.command }):
+		e.Text += "; " + e.advice + ", use the command for a rule below"
+	default:
+		e.Text += "; " + e.advice + ", type as root:\n    " + e.command
+	}
+	return e.Change
 }
 
 // SourceOptions returns the options with which a network keeps the source addresses that the host's rules give it, and

@@ -168,7 +168,7 @@ func (g Grant) Note() string {
 
 // Loss says what happens without the option.
 func (g Grant) Loss() string {
-	return fmt.Sprintf("weft would drop what %s sends from %s", g.Service, prefixList(g.Missing))
+	return fmt.Sprintf("%s needs permission to send from %s", g.Service, prefixList(g.Missing))
 }
 
 // StandbyNote returns the line of the plan for a service that may use addresses which weft cannot see yet.

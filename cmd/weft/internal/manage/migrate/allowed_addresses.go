@@ -50,7 +50,6 @@ func (p *Plan) planAllowedAddresses() error {
 		if p.options.Undo || before[name].Driver != "bridge" || after[name].Driver != p.options.Driver {
 			continue
 		}
-		p.noteStandbys(key, after[name])
 		for _, g := range p.grantsOn(key, after[name]) {
 			p.grants = append(p.grants, g)
 			if g.Obstacle != "" {
@@ -62,6 +61,7 @@ func (p *Plan) planAllowedAddresses() error {
 			}
 			services[g.Service]["networks"][key] = map[string]any{"driver_opts": map[string]string{compare.OptionAllowedAddresses: g.Value}}
 		}
+		p.noteStandbys(key, after[name])
 	}
 	if len(services) == 0 {
 		return nil
@@ -119,7 +119,7 @@ func (p *Plan) noteStandbys(key string, n compare.Network) {
 // exemption names the setting that lets a service use other addresses on a network. value follows the option's name.
 func (p *Plan) exemption(service, key, value string) string {
 	if p.compose.lacksEndpointOptions() {
-		return fmt.Sprintf(`antispoof: "false" below networks.%s.driver_opts in your Compose file`, key)
+		return fmt.Sprintf(`antispoof: "false" below networks.%s.driver_opts in your Compose file, which lets all containers there use any address`, key)
 	}
 	return fmt.Sprintf("%s%s below services.%s.networks.%s.driver_opts in your Compose file", compare.OptionAllowedAddresses, value, service, key)
 }

@@ -99,11 +99,12 @@ func TestMacvlanWithoutGatewayGetsNone(t *testing.T) {
 }
 
 func TestIptablesRulesThatStopMatchingAreNamed(t *testing.T) {
-	const ofDocker = `*filter
+	const ofDocker = `*raw
+-A PREROUTING -d 172.18.0.2/32 ! -i br-0123456789ab -j DROP
+*filter
 -A DOCKER ! -i br-0123456789ab -o br-0123456789ab -j DROP
 -A FORWARD -i br-0123456789ab -o br-0123456789ab -j DROP
 -A FORWARD -o br-0123456789ab -j DOCKER
--A PREROUTING -d 172.18.0.2/32 ! -i br-0123456789ab -j DROP
 -A POSTROUTING -s 172.18.0.0/16 ! -o br-0123456789ab -j MASQUERADE
 -A DOCKER-USER `
 	for rules, want := range map[string][]string{
@@ -197,7 +198,7 @@ func TestRuleInDockersChainOpensThePortsOfAProjectThatIsDown(t *testing.T) {
 		"-A FORWARD -j DOCKER-USER\n-A DOCKER -p udp -m udp --dport 53 -j DROP\n"
 	for ports, want := range (texts{
 		"{published: 5353, target: 53, protocol: udp}":                     "Opens: the rule `iptables -A DOCKER -p udp",
-		"'5350-5359:50-59/udp'":                                            "port 5353/udp of shop_default",
+		"'5350-5359:50-59/udp'":                                            "ports of shop_default, such as 5353/udp",
 		"{published: 5353, target: 53, protocol: tcp}":                     "!rule",
 		"{host_ip: 127.0.0.1, published: 5353, target: 53, protocol: udp}": "!rule",
 	}) {
