@@ -134,7 +134,7 @@ func TestAdministratorsIPv6ForwardingOf2IsLeftAlone(t *testing.T) {
 	t.Parallel()
 	// With ip6tables, engines before 28 set the policy DROP at every start, and no host could be a router.
 	installer := newInstallHost(t, map[string]any{"ip6tables": harness.Suite.Version.Major >= 28})
-	h := transitHost{installer.Engine}
+	h := transitHost(installer)
 	h.setForwarding(t, "2")
 	h.addSecondLAN(t)
 	installer.prints(t, "install", "Plugin weft:latest runs")

@@ -32,8 +32,8 @@ func newForwardingHost(t *testing.T) *forwardingHost {
 
 func (h *forwardingHost) set(setting string) { h.Exec("sysctl", "-qw", "net.ipv6.conf."+setting) }
 
-func (h *forwardingHost) instance(name string) *forwardingHost {
-	return &forwardingHost{NS: h.NS, t: h.t, k: second(h.t, name)}
+func (h *forwardingHost) secondInstance() *forwardingHost {
+	return &forwardingHost{NS: h.NS, t: h.t, k: second(h.t, "global")}
 }
 
 func (h *forwardingHost) restart() {
@@ -142,7 +142,7 @@ func TestIPv6ForwardingOfRouterIsLeftAlone(t *testing.T) {
 			h.set(setting)
 		}},
 		"under containers of two instances": {[]string{"1", "2"}, func(h *forwardingHost, setting string) {
-			other := h.instance("global")
+			other := h.secondInstance()
 			other.turnOn()
 			h.turnOn()
 			h.set(setting)
@@ -221,7 +221,7 @@ func TestGuardWithoutIPv6ForwardingProvesNothingLater(t *testing.T) {
 func TestUninstallPassesUnsignedIPv6ForwardingToAnotherInstance(t *testing.T) {
 	h := newForwardingHost(t)
 	h.leaveUnsigned("2")
-	other := h.instance("global")
+	other := h.secondInstance()
 	ensure(t, other.k, network())
 	h.uninstall()
 	other.reconcile(true)
@@ -276,7 +276,7 @@ func TestUnguardedIPv6ForwardingStaysOn(t *testing.T) {
 	for name, fromStart := range map[string]bool{"from the start": true, "set later": false} {
 		t.Run(name, func(t *testing.T) {
 			h := newForwardingHost(t)
-			other := h.instance("global")
+			other := h.secondInstance()
 			h.k.unguarded = fromStart
 			h.turnOn()
 			other.reconcile(true)
@@ -297,7 +297,7 @@ func TestUnguardedIPv6ForwardingStaysOn(t *testing.T) {
 func TestIdleUnguardedInstanceLeavesIPv6ForwardingAlone(t *testing.T) {
 	h := newForwardingHost(t)
 	h.turnOn()
-	idle := h.instance("global")
+	idle := h.secondInstance()
 	idle.k.unguarded = true
 	idle.reconcile(false)
 	h.reconcile(true)
@@ -315,7 +315,7 @@ func TestIPv6ForwardingStaysOnForAnotherInstance(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := newForwardingHost(t)
 			h.turnOn()
-			other := h.instance("global")
+			other := h.secondInstance()
 			ensure(t, other.k, c.network)
 			ensure(t, other.k, c.container)
 			other.turnOn()

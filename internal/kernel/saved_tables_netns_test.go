@@ -28,7 +28,7 @@ func TestSavedGuardIsDroppedAndDueGuardStays(t *testing.T) {
 			h := newForwardingHost(t)
 			h.Exec("sysctl", "-qw", "net.ipv4.ip_forward=1")
 			if x.byOther {
-				h.instance("global").turnOn()
+				h.secondInstance().turnOn()
 			} else {
 				h.set("all.forwarding=" + x.value)
 			}

@@ -28,11 +28,12 @@ const ipv6Conf = "net/ipv6/conf"
 
 // weft signs its 2 with a value of net.ipv6.conf.lo.forwarding, which affects no packet. The signature outlasts a flush of
 // the firewall, but neither a boot nor the next write of all/forwarding, which Linux copies to lo even if it is the same.
+// It has one digit, because Linux 5.10 reports one byte as written, so that the last digit would replace the whole.
 //
-// Upstream: seen on Linux 7.3.
+// Upstream: seen on Linux 5.10, 7.3.
 const (
 	loopbackForwarding            = ipv6Conf + "/lo/forwarding"
-	signature          Forwarding = "2003134068" // "weft" in ASCII
+	signature          Forwarding = "7"
 )
 
 // IPv6State has the forwarding sysctls that show who has turned IPv6 forwarding on.

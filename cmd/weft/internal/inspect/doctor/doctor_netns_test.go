@@ -246,7 +246,7 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 			h.plugin.Guard = []string{"ipv6"}
 		}},
 		{health.ForwardingLeftOn, "forwarding is 2", func(h *host) { // with weft's signature
-			h.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding=2", "net.ipv6.conf.lo.forwarding=2003134068")
+			h.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding=2", "net.ipv6.conf.lo.forwarding=7")
 		}},
 		{"", "", func(h *host) { h.Exec("sysctl", "-qw", "net.ipv6.conf.all.forwarding=2") }}, // a router's
 		{health.RouteMissing, "restart the host's networking", func(h *host) { // taking a link down and up deletes its IPv4 default route
