@@ -32,6 +32,11 @@ var Examples = []Set{
 		"$IPTABLES -I DOCKER -i lan0 -j DROP",
 		"$IPTABLES -I DOCKER-USER -s $CLIENT -j ACCEPT",
 	}},
+	{Name: "a comment of two lines", Commands: []string{"$IPTABLES -I DOCKER -i lan0 -m comment --comment 'one\ntwo' -j DROP"}},
+	{Name: "a mark from a map, in a range of marks", Commands: []string{
+		`nft_rule filter prerouting -150 "meta mark set tcp dport map { 8080 : 15, 8081 : 15 }"`,
+		`nft_rule filter forward 10 "meta mark > 10 meta mark < 20 drop"`,
+	}},
 	{Name: "a kill switch by mark", Commands: []string{
 		`nft_rule filter prerouting -150 "$IP saddr $NETWORKS meta mark set 1"`,
 		`nft_rule filter forward 0 "meta mark 1 oifname lan0 ct state new drop"`,

@@ -64,6 +64,7 @@ func (rs *Rules) readIptables(ctx context.Context) string {
 	var saved strings.Builder
 	for _, family := range []string{"iptables", "ip6tables"} {
 		for _, listing := range rs.listIptables(ctx, family) {
+			listing.Text = onOneLine(iptablesText, listing.Text)
 			rs.Iptables = append(rs.Iptables, listing)
 			rs.List = append(rs.List, ParseIptables(listing.Program, listing.Text)...)
 			saved.WriteString(listing.Text)
@@ -90,6 +91,19 @@ func (rs *Rules) listIptables(ctx context.Context, family string) (list []Iptabl
 	return []IptablesListing{{Program: family, Legacy: plainIsLegacy, Text: rs.output(ctx, family+"-save")}}
 }
 
+// LineBreak stands for a line break in a rule's comment or log prefix, so that each rule has one line.
+const LineBreak = "\u2424"
+
+// These match the free texts of rules.
+var (
+	iptablesText = regexp.MustCompile(`(?s)--(comment|log-prefix|nflog-prefix) "(\\.|[^"\\])*"`)
+	nftablesText = regexp.MustCompile(`\b(comment|prefix) "[^"]*"`)
+)
+
+func onOneLine(freeText *regexp.Regexp, listing string) string {
+	return freeText.ReplaceAllStringFunc(listing, func(text string) string { return strings.ReplaceAll(text, "\n", LineBreak) })
+}
+
 // isLegacy reports whether the command iptables or ip6tables is a link to anything but the variant for nftables.
 func isLegacy(name string) bool {
 	program, _ := findSystemProgram(name)
@@ -113,6 +127,7 @@ func (rs *Rules) readNftables(ctx context.Context, savedByIptables string) {
 		if !driversTable.MatchString(listing.Table) {
 			listing.Text = rs.output(ctx, "nft", append([]string{"--stateless", "--handle", "list", "table"}, strings.Fields(listing.Table)...)...)
 		}
+		listing.Text = onOneLine(nftablesText, listing.Text)
 		rs.Nftables = append(rs.Nftables, listing)
 		rs.List = append(rs.List, ParseNftables(listing.Table, handleComment.ReplaceAllString(listing.Text, ""), savedByIptables)...)
 	}

@@ -140,7 +140,9 @@ func TestRuleWithAnotherEffectIsNamedWithItsRemedy(t *testing.T) {
 		"a set that is still empty":        {host{"first": "-A DOCKER -m set --match-set bans src -j DROP", "ipsets": "create bans hash:ip"}, []string{"opens=true"}},
 		"a jump from the chain DOCKER":     {host{"first": "-A DOCKER -j mine\n-A mine -s 8.8.8.8/32 -j DROP"}, []string{"opens=true", "NEW -j mine"}},
 		"a queue in the chain DOCKER":      {host{"first": "-A DOCKER -j NFQUEUE --queue-num 1"}, []string{"opens=false", "may pass or fail"}},
-		"a comment for a shell":            {host{"first": `-A DOCKER -m comment --comment "it\'s $(x)" -j DROP`}, []string{`--comment 'it'\''s $(x)' `}},
+		"a comment for a shell":            {host{"mangle": markClients, "first": `-A DOCKER-USER -m mark --mark 0x1 -m comment --comment "it\'s $(x) --mark 0x1" -j DROP`}, []string{`0xefffffff -m comment --comment 'it'\''s $(x) --mark 0x1' `}},
+		"a comment like a flag":            {host{"first": "-A DOCKER -m comment --comment -j -j DROP"}, []string{"-o wfb+ -m conntrack --ctstate NEW -j DROP"}},
+		"a mark from a map":                {host{"nft": forwardChain("meta mark 0x00000004 drop") + "\nchain marks {\ntype filter hook prerouting priority mangle;\nmeta mark set tcp dport map { 8080 : 0x00000004 }\n}"}, []string{"opens=true", "8080/tcp"}},
 		"a kill switch in FORWARD":         {host{"last": "-A FORWARD ! -o wg0 -j REJECT"}, []string{"opens=false intended=true", "can fail"}},
 		"a mark without a mask":            {host{"mangle": markClients, "first": "-A DOCKER-USER -m mark --mark 0x1 -j DROP"}, []string{"opens=true", "iptables -I DOCKER-USER 1 -m mark --mark 0x1/0xefffffff -j DROP && iptables -D DOCKER-USER -m mark --mark 0x1 -j DROP"}},
 		"a mark in a verdict map":          {host{"mangle": markClients, "nft": forwardChain("meta mark vmap { 0x00000001 : drop, 0x00000002 : accept }")}, []string{"opens=true", "handle 7 meta mark & 0xefffffff vmap {"}},
@@ -224,6 +226,17 @@ func TestManualsRuleForTheMarkOpensOnlyWhereDockersBridgeWorks(t *testing.T) {
 func TestDropInForwardOpensBesideDockersNftablesBackend(t *testing.T) {
 	const saved = "*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -s 8.8.8.8/32 -j DROP\n"
 	if got := report(host{}.firewall(saved).Compare(shop())); !strings.Contains(got, "opens=true intended=false") || !strings.Contains(got, "-t mangle -A FORWARD") {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestRedirectInIptablesLegacyMayPrecedeDockersNAT(t *testing.T) {
+	const legacy = "*nat\n:PREROUTING ACCEPT [0:0]\n-A PREROUTING -p tcp -m tcp --dport 8080 -j REDIRECT --to-ports 9\n"
+	firewall := Parse(hostrules.Listings{
+		Iptables: []hostrules.IptablesListing{{Program: "iptables", Text: docker29}, {Program: "iptables-legacy", Legacy: true, Text: legacy}},
+		Nftables: []hostrules.NftablesListing{{Table: "ip nat"}},
+	})
+	if got := report(firewall.Compare(shop())); !strings.HasPrefix(got, "opens=true") || !strings.Contains(got, "`iptables-legacy -t nat") {
 		t.Errorf("got %s", got)
 	}
 }

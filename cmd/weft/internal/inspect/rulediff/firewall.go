@@ -75,6 +75,7 @@ type table struct {
 	program string // the command that changes it: nft, ip, or a variant of iptables
 	family  family
 	name    string
+	legacy  bool
 	created int // as in Firewall; 0 if it is not known
 	chains  []*chain
 }

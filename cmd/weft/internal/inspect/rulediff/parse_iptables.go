@@ -64,6 +64,11 @@ func (f *Firewall) parseIptables(listing hostrules.IptablesListing) (tables []*t
 			r.chain.rules = append(r.chain.rules, r)
 		}
 	}
+	for _, t := range tables {
+		if listing.Legacy && t.chain("DOCKER") == nil { // Its age is not known, so it may precede Docker's table.
+			t.created = len(f.created) + 1
+		}
+	}
 	return tables
 }
 
@@ -72,6 +77,7 @@ func (f *Firewall) newIptablesTable(listing hostrules.IptablesListing, name stri
 	if strings.HasPrefix(listing.Program, "ip6") {
 		t.family = ipv6
 	}
+	t.legacy = listing.Legacy
 	if !listing.Legacy {
 		t.created = f.created[string(t.family)+" "+name]
 	}

@@ -99,7 +99,7 @@ func (f *Firewall) leftToIptables(t *table, chainName string) bool {
 		return false
 	}
 	listed := func(o *table) bool {
-		return o.isIptables() && o.created == t.created && o.chain(chainName) != nil
+		return o.isIptables() && !o.legacy && o.family == t.family && o.name == t.name && o.chain(chainName) != nil
 	}
 	return slices.ContainsFunc(f.tables, listed) || t.name == "filter" && chainName == "FORWARD"
 }
@@ -139,7 +139,9 @@ func parsePriority(base, offset string) int {
 // expand returns simpler rules that together have the effect of one.
 func (t nftTable) expand(words []string) (rules [][]string) {
 	for _, rule := range t.expandVerdictMap(words) {
-		rules = append(rules, t.expandConcatenation(t.withMapKeys(rule))...)
+		for _, simpler := range t.expandMarkMap(t.withMapKeys(rule)) {
+			rules = append(rules, t.expandConcatenation(simpler)...)
+		}
 	}
 	return rules
 }
@@ -156,6 +158,20 @@ func (t nftTable) withMapKeys(words []string) []string {
 		keys = append(keys, key)
 	}
 	return slices.Concat(words[:statement], words[to+1:end], []string{"{ " + strings.Join(keys, ", ") + " }"}, words[statement:])
+}
+
+// expandMarkMap returns a rule for each element in "meta mark set tcp dport map { 80 : 1 }", or the rule itself.
+func (t nftTable) expandMarkMap(words []string) (rules [][]string) {
+	set, end := slices.Index(words, "set"), slices.Index(words, "map")
+	if set < 2 || words[set-1] != "mark" || end < set+2 || end+1 == len(words) {
+		return [][]string{words}
+	}
+	before, statement, key, after := words[:set-2], words[set-2:set+1], words[set+1:end], words[end+2:]
+	for _, element := range t.values(words[end+1]) {
+		value, mark, _ := strings.Cut(element, " : ")
+		rules = append(rules, slices.Concat(before, key, []string{"{ " + value + " }"}, statement, []string{mark}, after))
+	}
+	return rules
 }
 
 // expandConcatenation returns a rule for each element of a match such as "ip daddr . tcp dport { … }", or the rule itself

@@ -117,14 +117,14 @@ func copyFromForward(x finding) (advice, command string) {
 
 // copyToMangle returns a command that adds a rule for forwarded packets to the table mangle.
 func copyToMangle(r *rule) string {
-	words := dropInsteadOfReject(iptrule.Words(r.line)[2:])
+	words := dropInsteadOfReject(arguments(r.line))
 	return shellLine(append([]string{r.chain.table.program, "-t", "mangle", "-A", "FORWARD"}, words...)...)
 }
 
 // copyForWeft returns the arguments of a rule in a chain of Docker's, so that it matches the same packets of weft's in
 // an earlier chain. The chain DOCKER sees only new connections to containers.
 func (c *comparison) copyForWeft(r *rule) []string {
-	words := iptrule.Words(maskIptablesMarks(r.line))[2:]
+	words := arguments(outsideQuotes(r.line, maskIptablesMarks))
 	pattern := c.network.Weft.pattern()
 	for i := 1; i < len(words); i++ {
 		byName := condition{words: []string{strings.Replace(words[i], "+", "*", 1)}}
@@ -149,6 +149,18 @@ func (c *comparison) copyForWeft(r *rule) []string {
 		words = slices.Insert(words, 0, "-o", pattern)
 	case out > 0 && words[out-1] == "!": // A rule has only one -o, and this one holds for weft's bridges.
 		words = slices.Replace(words, out-1, out+2, "-o", pattern)
+	}
+	return words
+}
+
+// arguments returns the words of a rule of iptables, without its chain and its comments.
+func arguments(line string) (words []string) {
+	for _, o := range iptrule.Parse(line)[1:] {
+		if o.Negated {
+			words = append(words, "!")
+		}
+		words = append(words, o.Flag)
+		words = append(words, iptrule.Words(strings.Join(o.Values, " "))...)
 	}
 	return words
 }

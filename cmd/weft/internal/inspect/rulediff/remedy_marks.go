@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/iptrule"
 )
@@ -14,6 +15,7 @@ import (
 const otherBits = ^uint32(datapath.AcceptMark)
 
 var (
+	quotedText = regexp.MustCompile(`"(\\.|[^"\\])*"`)
 	// maskedValue matches an option of iptables or a selector of ip rule with a mark and its mask.
 	maskedValue = regexp.MustCompile(`(--mark|--set-xmark|fwmark) (0x[0-9a-f]+|0)(/0x[0-9a-f]+)?`)
 	// copyMask matches the masks with which CONNMARK copies a mark.
@@ -28,12 +30,13 @@ var (
 func maskedReplacement(r *rule) (advice, command string) {
 	const purpose = "to replace it with one that has a mask"
 	t := r.chain.table
-	masked := maskIptablesMarks(r.line)
+	masked := outsideQuotes(r.line, maskIptablesMarks)
 	if t.program == "nft" {
-		masked = maskNftMarks(r.line)
+		masked = outsideQuotes(r.line, maskNftMarks)
 	}
+	cannotBeNamed := strings.Contains(r.chain.name+r.line, anonymousSuffix) || strings.Contains(r.line, hostrules.LineBreak)
 	switch {
-	case masked == r.line, strings.Contains(r.chain.name, anonymousSuffix), t.program == "nft" && r.number == 0:
+	case masked == r.line, cannotBeNamed:
 		return fmt.Sprintf("give the mark the mask %#x", otherBits), ""
 	case t.program == "nft":
 		return purpose, shellLine("nft", fmt.Sprintf("replace rule %s %s %s handle %d %s", t.family, t.name, r.chain.name, r.number, masked))
@@ -46,6 +49,18 @@ func maskedReplacement(r *rule) (advice, command string) {
 		return fmt.Sprintf("%s rule %s priority %d %s", t.program, verb, r.number, shellLine(strings.Fields(line)...))
 	}
 	return purpose, change("add", masked) + " && " + change("del", r.line)
+}
+
+// outsideQuotes changes a rule, but not its comments.
+func outsideQuotes(line string, change func(string) string) string {
+	var changed strings.Builder
+	end := 0
+	for _, text := range quotedText.FindAllStringIndex(line, -1) {
+		changed.WriteString(change(line[end:text[0]]))
+		changed.WriteString(line[text[0]:text[1]])
+		end = text[1]
+	}
+	return changed.String() + change(line[end:])
 }
 
 // maskIptablesMarks takes weft's bit out of the masks in a rule of iptables or of ip rule.

@@ -113,7 +113,8 @@ func (w *walk) runChain(c *chain, p *packet) (ended bool) {
 }
 
 func (w *walk) enter(r *rule, p *packet) (ended bool) {
-	if len(w.jumps) == deepestJump {
+	loops := func(earlier *rule) bool { return earlier.jumpTo == r.jumpTo } // The kernel would have refused that.
+	if len(w.jumps) == deepestJump || slices.ContainsFunc(w.jumps, loops) {
 		return false
 	}
 	before := w.jumps
