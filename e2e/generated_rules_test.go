@@ -120,7 +120,7 @@ func (tr rulesTrial) try(t *testing.T, set adminrules.Set, isExample bool) {
 	var typed []string
 	for ok && len(report.commands()) > 0 {
 		command := report.commands()[0]
-		if len(typed) == 2*len(set.Commands) { // A copy that reads a mark can be due again below the one that sets it.
+		if slices.Contains(typed, command) || len(typed) == 2*len(set.Commands) {
 			t.Errorf("%s\nafter %q, the plan still says:\n%s", set, typed, strings.Join(report.plan, "\n"))
 			return
 		}

@@ -5,6 +5,7 @@ package adminrules
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -167,7 +168,7 @@ func (s *Site) Reset(t *testing.T, set Set) {
 	t.Helper()
 	for family, baseline := range s.baseline {
 		var deletions strings.Builder
-		for line := range strings.Lines(s.shell(t, family, "$IPTABLES-save")) {
+		for _, line := range savedLine.FindAllString(s.shell(t, family, "$IPTABLES-save"), -1) {
 			rule, isRule := strings.CutPrefix(line, "-A ")
 			switch {
 			case strings.HasPrefix(line, "*"), strings.HasPrefix(line, "COMMIT"):
@@ -184,6 +185,9 @@ func (s *Site) Reset(t *testing.T, set Set) {
 	}
 	s.awaitHook(t, set)
 }
+
+// savedLine matches a line of iptables-save, which may go on within the quotes of a comment.
+var savedLine = regexp.MustCompile(`([^"\n]|"(\\.|[^"\\])*")*\n`)
 
 // tableOf returns the part of the output of iptables-save for the table with which a text ends.
 func tableOf(saved, text string) string {

@@ -168,6 +168,10 @@ const (
 // hasEffect is false for a rule that only logs or counts.
 func (r *rule) hasEffect() bool { return r.verdict != goOn || len(r.marks) > 0 }
 
+func (r *rule) readsMark() bool {
+	return slices.ContainsFunc(r.conditions, func(c condition) bool { return c.field.isMark() })
+}
+
 func (r *rule) isPolicy() bool { return r.chain.policy == r }
 
 func (r *rule) matches(p *packet) bool {

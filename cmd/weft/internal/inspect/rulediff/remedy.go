@@ -48,6 +48,9 @@ func (c *comparison) copyFromDockersChain(x finding) (advice, command string) {
 		return move, ""
 	}
 	rules := c.rulesToCopy(x.rule.chain)
+	if slices.ContainsFunc(rules, (*rule).readsMark) && marksInOtherChainOfDockers(x.rule.chain) {
+		return move + ", below the rules that set its mark", ""
+	}
 	onlyForFilter := func(r *rule) bool { return r.jumpTo != nil || r.verdict == unknown }
 	fitsMangle := !slices.ContainsFunc(rules, onlyForFilter) && !mayAccept(users.rules, deepestJump)
 	fitsUserChain := !slices.ContainsFunc(users.rules, func(r *rule) bool { return r.verdict == goTo || r.verdict == back && len(r.conditions) > 0 })
@@ -81,6 +84,14 @@ func (c *comparison) rulesToCopy(from *chain) (list []*rule) {
 		}
 	}
 	return list
+}
+
+// marksInOtherChainOfDockers reports whether a mark may be set after DOCKER-USER, and outside a given chain.
+func marksInOtherChainOfDockers(given *chain) bool {
+	writesMark := func(r *rule) bool { return len(r.marks) > 0 }
+	return slices.ContainsFunc(given.table.chains, func(c *chain) bool {
+		return c != given && c.isDockers() && slices.ContainsFunc(c.rules, writesMark)
+	})
 }
 
 // mayAccept reports whether any of the rules accepts, or leads to one that does.

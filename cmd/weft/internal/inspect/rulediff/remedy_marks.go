@@ -39,7 +39,9 @@ func maskedReplacement(r *rule) (advice, command string) {
 	case masked == r.line, cannotBeNamed:
 		return fmt.Sprintf("give the mark the mask %#x", otherBits), ""
 	case t.program == "nft":
-		return purpose, shellLine("nft", fmt.Sprintf("replace rule %s %s %s handle %d %s", t.family, t.name, r.chain.name, r.number, masked))
+		// Upstream: seen on nft 1.0.6: "replace rule" aborts for a rule with a set of subnets.
+		old := fmt.Sprintf("rule %s %s %s handle %d", t.family, t.name, r.chain.name, r.number)
+		return purpose, shellLine("nft", fmt.Sprintf("insert %s %s; delete %[1]s", old, masked))
 	case t.isIptables():
 		// -R would replace another rule if the numbers have changed meanwhile. The other remedies do not change them.
 		insert := fmt.Sprintf("%s -I %s %d %s", t.command(), shellLine(r.chain.name), r.number, shellLine(iptrule.Words(masked)[2:]...))

@@ -120,7 +120,7 @@ func (c *comparison) allVariants(s sample) (list []candidate) {
 
 // tellsDriversApart reports whether a rule looks at a mark, or at the name of the bridge.
 func (c *comparison) tellsDriversApart(r *rule) bool {
-	return slices.ContainsFunc(r.conditions, func(cond condition) bool {
-		return cond.field.isMark() || cond.field.isLink() && cond.hasLink(c.network.Docker.Name) != cond.hasLink(c.network.Weft.Name)
+	return r.readsMark() || slices.ContainsFunc(r.conditions, func(cond condition) bool {
+		return cond.field.isLink() && cond.hasLink(c.network.Docker.Name) != cond.hasLink(c.network.Weft.Name)
 	})
 }

@@ -1,6 +1,7 @@
 package rulediff
 
 import (
+	"cmp"
 	"math"
 	"net/netip"
 	"slices"
@@ -64,7 +65,9 @@ func (c *comparison) invertAddress(s sample, cond *condition, p *packet) (change
 		s.assumed = s.assumed.toggled(cond.set.name)
 		return s, true
 	}
-	for _, addr := range slices.Concat(cond.someAddresses(), []netip.Addr{distantPeers[c.family]}, c.containerAddresses(cond), c.local) {
+	named := cond.someAddresses()
+	slices.SortStableFunc(named, func(a, b netip.Addr) int { return cmp.Compare(c.distance(s, a), c.distance(s, b)) })
+	for _, addr := range slices.Concat(named, []netip.Addr{distantPeers[c.family]}, c.containerAddresses(cond), c.local) {
 		if familyOf(addr) != c.family || cond.hasAddress(addr) == cond.hasAddress(present) {
 			continue
 		}
@@ -84,6 +87,16 @@ func (c *comparison) invertAddress(s sample, cond *condition, p *packet) (change
 		}
 	}
 	return s, false
+}
+
+// distance is 0 if an address keeps a sample's peer outside, or on a bridge of Docker's, and 1 if it moves it.
+func (c *comparison) distance(s sample, addr netip.Addr) int {
+	_, isOnBridge := linkWith(c.otherBridges, addr)
+	_, wasOnBridge := linkNamed(c.otherBridges, s.link)
+	if isOnBridge == wasOnBridge {
+		return 0
+	}
+	return 1
 }
 
 // someAddresses returns addresses near both ends of the condition's first ranges.
