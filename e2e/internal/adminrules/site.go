@@ -167,17 +167,8 @@ func (s *Site) awaitHook(t *testing.T, set Set) {
 func (s *Site) Reset(t *testing.T, set Set) {
 	t.Helper()
 	for family, baseline := range s.baseline {
-		var deletions strings.Builder
-		for _, line := range savedLine.FindAllString(s.shell(t, family, "$IPTABLES-save"), -1) {
-			rule, isRule := strings.CutPrefix(line, "-A ")
-			switch {
-			case strings.HasPrefix(line, "*"), strings.HasPrefix(line, "COMMIT"):
-				deletions.WriteString(line)
-			case isRule && !strings.Contains(tableOf(baseline, deletions.String()), line):
-				deletions.WriteString("-D " + rule)
-			}
-		}
-		s.shell(t, family, "$IPTABLES-restore --noflush <<'END'\n"+deletions.String()+"\nEND")
+		script := deletions(s.shell(t, family, "$IPTABLES-save"), baseline)
+		s.shell(t, family, "$IPTABLES-restore --noflush <<'END'\n"+script+"END")
 	}
 	s.shell(t, 0, `for table in "inet admin" "ip local_nat" "ip6 local_nat"; do echo "add table $table; delete table $table"; done | nft -f -`)
 	if set.mentions("ip rule") {
@@ -189,12 +180,32 @@ func (s *Site) Reset(t *testing.T, set Set) {
 // savedLine matches a line of iptables-save, which may go on within the quotes of a comment.
 var savedLine = regexp.MustCompile(`([^"\n]|"(\\.|[^"\\])*")*\n`)
 
-// tableOf returns the part of the output of iptables-save for the table with which a text ends.
-func tableOf(saved, text string) string {
-	header, _, _ := strings.Cut(text[strings.LastIndex(text, "*"):], "\n")
-	_, table, _ := strings.Cut(saved, header+"\n")
-	table, _, _ = strings.Cut(table, "COMMIT")
-	return table
+// deletions returns the input for iptables-restore that deletes the rules which an earlier output of iptables-save lacks.
+func deletions(saved, baseline string) string {
+	var script strings.Builder
+	var wanted string       // the baseline's part for the present table
+	var kept map[string]int // the number of its rules so far, by chain
+	for _, line := range savedLine.FindAllString(saved, -1) {
+		rule, isRule := strings.CutPrefix(line, "-A ")
+		chain, _, _ := strings.Cut(rule, " ")
+		switch {
+		case strings.HasPrefix(line, "*"):
+			_, wanted, _ = strings.Cut(baseline, line)
+			wanted, _, _ = strings.Cut(wanted, "COMMIT")
+			kept = map[string]int{}
+			script.WriteString(line)
+		case line == "COMMIT\n":
+			script.WriteString(line)
+		case !isRule:
+		case strings.Contains(wanted, line):
+			kept[chain]++
+		case strings.Count(line, "\n") > 1: // iptables-restore cannot read such a rule.
+			fmt.Fprintf(&script, "-D %s %d\n", chain, kept[chain]+1)
+		default:
+			script.WriteString("-D " + rule)
+		}
+	}
+	return script.String()
 }
 
 // RenewNATTables creates the tables nat of iptables again. Their chains then precede weft's of the same priority, as
