@@ -165,12 +165,15 @@ func causeWithWeft(v *visit, withDocker map[meeting]bool, t traces) (why cause, 
 	return onlyWithWeft, true
 }
 
-// endsBefore reports whether a connection was blocked before the packet and hook of another trace's visit.
+// endsBefore reports whether a connection was blocked before the packet and base chain of another trace's visit.
 func (t trace) endsBefore(v *visit) bool {
 	order := []string{prerouting, localIn, forward, localOut, postrouting}
 	last := t.visits[len(t.visits)-1]
 	if !t.blocked || last.packet.stage != v.packet.stage {
 		return t.blocked && last.packet.stage < v.packet.stage
+	}
+	if last.base.hook == v.base.hook {
+		return compareChains(last.base, v.base) < 0
 	}
 	return slices.Index(order, last.base.hook) < slices.Index(order, v.base.hook)
 }

@@ -56,7 +56,7 @@ type comparison struct {
 	published map[publishedPort]bool // all ports; network has only one of each kind
 
 	links                 []hostrules.Link
-	uplinks, otherBridges []hostrules.Link // those that lead outside, of which there is at least one, and Docker's
+	uplinks, otherBridges []hostrules.Link // those that lead outside, of which there is at least one, and those for guests
 	local                 []netip.Addr
 
 	docker, newerWeft, olderWeft *ruleset
@@ -81,6 +81,8 @@ func (f *Firewall) newComparison(fam family, n Network) *comparison {
 		switch {
 		case c.isOwnBridge(l.Name):
 		case f.dockers.HasBridge(l.Name):
+			c.otherBridges = slices.Insert(c.otherBridges, 0, l)
+		case guestBridge.MatchString(l.Name):
 			c.otherBridges = append(c.otherBridges, l)
 		case !f.isForContainers(l.Name):
 			c.uplinks = append(c.uplinks, l)

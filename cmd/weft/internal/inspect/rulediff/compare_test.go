@@ -212,6 +212,23 @@ func TestRuleWithTheSameEffectIsNotNamed(t *testing.T) {
 	}
 }
 
+func TestLibvirtBetweenTheRulesOfDocker20IsNotNamed(t *testing.T) {
+	const (
+		libvirt = "-A mine -o virbr0 -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT\n" +
+			"-A mine -s 192.168.122.0/24 -i virbr0 -j ACCEPT\n-A mine -o virbr0 -j REJECT\n-A mine -i virbr0 -j REJECT\n-A FORWARD -j mine\n"
+		jump = "-A FORWARD -j DOCKER-USER\n"
+	)
+	h := host{"links": "4: virbr0 inet 192.168.122.1/24"}
+	for name, rules := range map[string]string{
+		"below the network's rules": jump + libvirt,
+		"above the network's rules": jump + libvirt + "-A FORWARD -o br-0123456789ab -j DOCKER\n",
+	} {
+		if got := report(h.firewall(strings.Replace(docker20, jump, rules, 1)).Compare(shop())); got != "" {
+			t.Errorf("%s: got %s", name, got)
+		}
+	}
+}
+
 func TestManualsRuleForTheMarkOpensOnlyWhereDockersBridgeWorks(t *testing.T) {
 	const byMark = "meta mark & 0x10000000 != 0x00000000 accept"
 	for want, rules := range map[string][]string{

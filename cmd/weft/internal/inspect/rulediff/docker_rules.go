@@ -102,22 +102,23 @@ func (f *Firewall) insertDockersRules(rs *ruleset, t *table, lines []string) {
 	}
 	for c, rules := range added {
 		present := rs.rulesOf(c)
-		rs.replaced[c] = slices.Insert(slices.Clone(present), dockersPlace(present, rs.bridge), rules...)
+		rs.replaced[c] = slices.Insert(slices.Clone(present), dockersPlace(present, rs.bridge, c.name == "FORWARD"), rules...)
 	}
 }
 
 // dockersPlace returns where a chain gets rules for a bridge: before Docker's last rule for that bridge, or else for any.
-// So the administrator's rules above those of docker0 count as above those of every network.
-func dockersPlace(rules []*rule, bridge string) int {
+// So the administrator's rules above those of docker0 count as above those of every network. In FORWARD, where other
+// programs insert their rules too, a bridge without rules comes first, as a new one does.
+func dockersPlace(rules []*rule, bridge string, inForward bool) int {
 	place := len(rules)
 	for i, r := range slices.Backward(rules) {
 		switch {
 		case r.owner != docker:
 		case slices.Contains(strings.Fields(r.line), bridge):
 			return i
-		case place < len(rules):
+		case place < len(rules) && !inForward:
 		case len(r.conditions) == 0 && r.verdict == jump: // Such jumps, as to DOCKER-USER, precede the rules for bridges.
-			return i + 1
+			return min(place, i+1)
 		default:
 			place = i
 		}

@@ -3,6 +3,7 @@ package rulediff
 import (
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -166,10 +167,15 @@ func (f *Firewall) linksOf(fam family) (list []hostrules.Link) {
 	return list
 }
 
-// isForContainers reports whether a name, or its beginning, is that of an interface of Docker's or weft's.
+// guestBridge matches the usual names of other programs' bridges for virtual machines and containers. As for Docker's,
+// only their own addresses are behind them. weft leaves connections to them to the host's firewall: see docs/parity.md.
+var guestBridge = regexp.MustCompile(`^(virbr|lx[cd]br|incusbr|podman|cni)`)
+
+// isForContainers reports whether a name, or its beginning, is that of an interface for containers or other guests.
 func (f *Firewall) isForContainers(name string) bool {
 	beginsWith := func(start string) bool { return strings.HasPrefix(name, start) }
-	return name == "br-" || f.dockers.HasBridge(name) || slices.ContainsFunc([]string{"wf", "veth", "docker"}, beginsWith)
+	return name == "br-" || f.dockers.HasBridge(name) || guestBridge.MatchString(name) ||
+		slices.ContainsFunc([]string{"wf", "veth", "docker"}, beginsWith)
 }
 
 // neighborOn returns another address of a link's subnet. It fails if the subnet has none.
