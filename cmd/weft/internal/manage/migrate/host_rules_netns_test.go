@@ -40,7 +40,8 @@ func TestRoutingRulesKeepTheSubnetOrAreNamed(t *testing.T) {
 
 func TestIPSetsKeepTheSubnetOrAreNamed(t *testing.T) {
 	netnstest.Program(t, "ipset")
-	const drop = "; iptables-nft -A FORWARD -m set --match-set s src,src -j DROP"
+	const drop = "; iptables-nft -N DOCKER-USER; iptables-nft -A FORWARD -j DOCKER-USER" +
+		"; iptables-nft -A DOCKER-USER -m set --match-set s src,src -j DROP"
 	wantPlannedAfter(t, map[string][]string{
 		"ipset create s hash:net; ipset add s 172.18.0.0/16":             {"!rule", "!subnet:"},
 		"ipset create s hash:net; ipset add s 172.18.0.0/16" + drop:      {"subnet: 172.18.0.0/16", "!stops"},
