@@ -1,0 +1,77 @@
+package remedy
+
+import (
+	"regexp"
+	"strings"
+)
+
+// commandStarts has a pattern for the first words of each command that advice may have. Programs whose names are also
+// words of a sentence, such as weft and ufw, are followed by their subcommands.
+var commandStarts = []string{
+	`weft (?:doctor|explain|logs|ping|ps|status|support|test|dns|drain|expose|identity|install|migrate|publish|set)\b`,
+	`weft (?:uninstall|unpublish|upgrade|completion|help|serve|version)\b`,
+	`weft network (?:antispoof|create|follow-router|forget|restore|update)\b`,
+	`weft address (?:forget|history|pin|release|rename|reserve|static|takeover)\b`,
+	`weft cluster (?:forget|join|leave|new-id|ps|token)\b`,
+	`weft policy (?:set|show|test)\b`,
+	`weft secret (?:add|prune|remove|use)\b`,
+	`(?:sudo|docker|docker-compose|systemctl|timedatectl|modprobe|ethtool|tailscale) [a-z-]`,
+	`(?:cd|mv|rm) ['/-]`,
+	`ip (?:-\w+ )*(?:address|addr|link|route|rule|neigh|monitor)\b`,
+	`(?:sysctl|ip6?tables(?:-legacy|-nft)?|firewall-cmd|ss) -`,
+	`nft (?:add|insert|delete|flush|list|monitor|'|-)`,
+	`ufw (?:allow|deny|default|route|reload)\b`,
+}
+
+var commandStart = regexp.MustCompile("(?:^|[\\s(`])(" + strings.Join(commandStarts, "|") + ")")
+
+// Span is the place of a command in a text.
+type Span struct{ Start, End int }
+
+// Commands returns the commands that a text has for pasting.
+func Commands(text string) (commands []string) {
+	for _, s := range CommandSpans(text) {
+		commands = append(commands, text[s.Start:s.End])
+	}
+	return commands
+}
+
+// CommandSpans finds the commands in a text. A command either stands in backquotes, or extends to the end of its
+// clause or line. So advice must not continue a command with other words.
+func CommandSpans(text string) (spans []Span) {
+	for offset := 0; ; {
+		match := commandStart.FindStringSubmatchIndex(text[offset:])
+		if match == nil {
+			return spans
+		}
+		start := offset + match[2]
+		offset = start + commandLength(text[start:], strings.HasSuffix(text[:start], "`"))
+		spans = append(spans, Span{start, offset})
+	}
+}
+
+// clauseEnd matches the punctuation that ends a command which is not in backquotes.
+var clauseEnd = regexp.MustCompile(`^(?:[,;:.)]+(?:\s|$)| \()`)
+
+// commandLength returns the length of the command at the start of a text. Punctuation in the shell's quotes belongs to
+// the command, and so does a line that follows a backslash.
+func commandLength(text string, backquoted bool) int {
+	var quote byte
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\' && quote != '\'':
+			i++
+		case c == '\n':
+			return i
+		case quote != 0:
+			if c == quote {
+				quote = 0
+			}
+		case c == '\'' || c == '"':
+			quote = c
+		case c == '`', !backquoted && clauseEnd.MatchString(text[i:]):
+			return i
+		}
+	}
+	return len(text)
+}
