@@ -64,7 +64,7 @@ func (d *Driver) hostEndpointLocked(ctx context.Context, n *network, addrs []net
 	}
 	rec := n.rec
 	rec.Host = e
-	return e, d.checkHostSubnets(ctx, rec)
+	return e, d.checkHostSubnets(ctx, rec, rec.Options.BridgeName)
 }
 
 // hostID is the ID of a host's own endpoint. No endpoint of an engine has it.

@@ -12,6 +12,17 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
+// checkAlone rejects a new network that could not work even as the host's only one.
+func (d *Driver) checkAlone(rec record.Network) error {
+	if err := d.checkNetworkWrites(rec.Options); err != nil {
+		return err
+	}
+	if err := d.checkRoutedDeny(rec); err != nil {
+		return err
+	}
+	return conflict.Within(rec, d.traits(rec))
+}
+
 // checkConflictsLocked rejects a network that conflicts with another one.
 // The caller holds d.change.
 func (d *Driver) checkConflictsLocked(ctx context.Context, rec record.Network) error {
@@ -48,8 +59,9 @@ func (d *Driver) abandoned(o *network) bool {
 }
 
 // checkHostSubnets rejects a bridge whose subnet overlaps with one of the host's: the host would look for the devices
-// of that LAN on the bridge. The host has no route into a tenant; but see checkTenantSubnets.
-func (d *Driver) checkHostSubnets(ctx context.Context, n record.Network) error {
+// of that LAN on the bridge. The host has no route into a tenant; but see checkTenantSubnets. The addresses of
+// ownBridge do not count.
+func (d *Driver) checkHostSubnets(ctx context.Context, n record.Network, ownBridge string) error {
 	if n.Tenant != "" {
 		return d.checkGatewayBridge(ctx, n)
 	}
@@ -68,7 +80,7 @@ func (d *Driver) checkHostSubnets(ctx context.Context, n record.Network) error {
 	for _, s := range n.Subnets {
 		for _, name := range slices.Sorted(maps.Keys(links)) {
 			for _, a := range links[name] {
-				if name == n.Options.BridgeName || !a.Masked().Overlaps(s.Pool) {
+				if name == ownBridge || !a.Masked().Overlaps(s.Pool) {
 					continue
 				}
 				// If the conflicting link is a bridge, the error does not suggest macvlan: a bridge more often leads to

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/driver/conflict"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -36,13 +35,7 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	if old != nil {
 		return d.readoptLocked(ctx, old, rec)
 	}
-	if err := d.checkNetworkWrites(rec.Options); err != nil {
-		return err
-	}
-	if err := d.checkRoutedDeny(rec); err != nil {
-		return err
-	}
-	if err := conflict.Within(rec, d.traits(rec)); err != nil {
+	if err := d.checkAlone(rec); err != nil {
 		return err
 	}
 	if err := d.checkConflictsLocked(ctx, rec); err != nil {
@@ -51,7 +44,7 @@ func (d *Driver) createNetwork(ctx context.Context, rec record.Network) error {
 	if err := d.checkOverlappingPoolsLocked(rec); err != nil {
 		return err
 	}
-	if err := d.checkHostSubnets(ctx, rec); err != nil {
+	if err := d.checkHostSubnets(ctx, rec, rec.Options.BridgeName); err != nil {
 		return err
 	}
 	d.mu.Lock()

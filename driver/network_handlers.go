@@ -44,56 +44,23 @@ func (d *Driver) handleCreateNetwork(ctx context.Context, req wire.CreateNetwork
 // createFromRequest parses the request, chooses the parent and the gateways, consults the LAN and the cluster, and
 // creates the network.
 func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRequest) error {
-	n, err := d.parseNetwork(ctx, req.NetworkID, req.Options)
+	n, err := d.defineNetwork(ctx, req)
 	if err != nil {
-		return err
-	}
-	if err := d.checkScope(n); err != nil {
-		return err
-	}
-	n.ID = req.NetworkID
-	n.Options.Discovery.Types = d.discoveryTypes(n.Options.Discovery, req)
-	if n.Subnets, err = request.Subnets(slices.Concat(req.IPv4Data, req.IPv6Data)); err != nil {
-		return err
-	}
-	if err := d.adaptToTenant(ctx, &n, req); err != nil {
-		return err
-	}
-	if err := d.adaptToRootless(&n); err != nil {
-		return err
-	}
-	if n.Options.HostFirewall, err = d.resolveHostFirewall(ctx, n, req.Options); err != nil {
-		return err
-	}
-	if n.Options.Parent, err = d.parentAsStored(ctx, n, req); err != nil {
-		return err
-	}
-	if err := join(d.addDerived(&n), d.chooseParent(ctx, &n)); err != nil {
 		return err
 	}
 	if err := d.checkIPAMOptions(n, req); err != nil {
 		return err
 	}
-	if d.isNewNetwork(req) {
-		if err := d.checkTenantSubnets(ctx, n); err != nil {
-			return err
-		}
-	}
 	d.applyServerGateways(&n)
-	_, modern := req.Options[plugin.OptionEnableIPv4] // Engines that send this option, 28 and later, send GwAllocCheck too.
-	if err := d.settleGateways(ctx, &n, modern); err != nil {
+	lan, err := d.lanOf(ctx, n)
+	if err != nil {
 		return err
 	}
-	if err := join(d.admitEgress(n, modern), d.admitDiscovery(ctx, n), d.probeHostAddresses(ctx, n)); err != nil {
+	if err := d.admitNetwork(ctx, &n, lan, req); err != nil {
 		return err
 	}
-	if err := join(d.admitDNS(n, req, modern), d.admitRouteWhen(n)); err != nil {
+	if err := d.probeHostAddresses(ctx, n); err != nil {
 		return err
-	}
-	if d.traits(n).Spans {
-		if err := d.admit(ctx, &n); err != nil {
-			return err
-		}
 	}
 	d.followParentsBeside(ctx, n)
 	if err := d.createNetwork(ctx, n); err != nil {
@@ -106,6 +73,60 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 		d.updateAllSiblings(ctx)
 	}
 	return nil
+}
+
+// defineNetwork returns the network that a request describes, with the defaults of this host. It changes nothing.
+func (d *Driver) defineNetwork(ctx context.Context, req wire.CreateNetworkRequest) (record.Network, error) {
+	n, err := d.parseNetwork(ctx, req.NetworkID, req.Options)
+	if err != nil {
+		return n, err
+	}
+	if err := d.checkScope(n); err != nil {
+		return n, err
+	}
+	n.ID = req.NetworkID
+	n.Options.Discovery.Types = d.discoveryTypes(n.Options.Discovery, req)
+	if n.Subnets, err = request.Subnets(slices.Concat(req.IPv4Data, req.IPv6Data)); err != nil {
+		return n, err
+	}
+	if err := d.adaptToTenant(ctx, &n, req); err != nil {
+		return n, err
+	}
+	if err := d.adaptToRootless(&n); err != nil {
+		return n, err
+	}
+	if n.Options.HostFirewall, err = d.resolveHostFirewall(ctx, n, req.Options); err != nil {
+		return n, err
+	}
+	if n.Options.Parent, err = d.parentAsStored(ctx, n, req); err != nil {
+		return n, err
+	}
+	err = join(d.addDerived(&n), d.chooseParent(ctx, &n))
+	return n, err
+}
+
+// admitNetwork checks a network against its LAN, the plugin's abilities and the cluster. It completes the gateways and
+// the tunnel's settings.
+func (d *Driver) admitNetwork(ctx context.Context, n *record.Network, lan gateway.LAN, req wire.CreateNetworkRequest) error {
+	if d.isNewNetwork(req) {
+		if err := d.checkTenantSubnets(ctx, *n); err != nil {
+			return err
+		}
+	}
+	_, modern := req.Options[plugin.OptionEnableIPv4] // Engines that send this option, 28 and later, send GwAllocCheck too.
+	if err := d.settleGateways(n, lan, modern); err != nil {
+		return err
+	}
+	if err := join(d.admitEgress(*n, modern), d.admitDiscovery(ctx, *n)); err != nil {
+		return err
+	}
+	if err := join(d.admitDNS(*n, req, modern), d.admitRouteWhen(*n)); err != nil {
+		return err
+	}
+	if !d.traits(*n).Spans {
+		return nil
+	}
+	return d.admit(ctx, n)
 }
 
 // chooseParent chooses this host's parent link if the option parent= is auto or lists several hosts. An existing
@@ -144,10 +165,9 @@ func (d *Driver) lanOf(ctx context.Context, n record.Network) (gateway.LAN, erro
 }
 
 // settleGateways sets the gateway of a network on a LAN to that of the LAN.
-func (d *Driver) settleGateways(ctx context.Context, n *record.Network, modern bool) error {
-	l, err := d.lanOf(ctx, *n)
-	if err != nil || l.Traits.LAN == "" {
-		return err
+func (d *Driver) settleGateways(n *record.Network, l gateway.LAN, modern bool) error {
+	if l.Traits.LAN == "" {
+		return nil
 	}
 	if l.Traits.Parent && l.Name != "" && parent.Usable(l.LinkFacts, false) != nil {
 		return nil //nolint:nilerr // An unusable parent is refused later, when parent.Find looks it up.

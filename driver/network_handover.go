@@ -55,7 +55,7 @@ func (d *Driver) ExportNetwork(ctx context.Context, req handover.ExportRequest) 
 // checkCreatable repeats the checks of a new network that an existing one may no longer pass, except those of the
 // changed options. It completes rec as for a new network.
 func (d *Driver) checkCreatable(ctx context.Context, rec *record.Network, changed []string) error {
-	if err := d.checkHostSubnets(ctx, *rec); err != nil {
+	if err := d.checkHostSubnets(ctx, *rec, rec.Options.BridgeName); err != nil {
 		return err
 	}
 	if err := d.admitDiscovery(ctx, *rec); err != nil && !slices.Contains(changed, "discovery_lan") {

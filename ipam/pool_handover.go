@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/handover"
+	"github.com/weftnet/weft/ipam/book"
 )
 
 func (i *IPAM) poolsOfNetwork(lan string, subnets []netip.Prefix) (list []*pool) {
@@ -85,4 +86,41 @@ func (i *IPAM) importReservation(ctx context.Context, p *pool, r handover.Reserv
 		}
 	}
 	return nil
+}
+
+// CheckSpace returns an error if a network could not get a pool in the named space now, because etcd does not answer.
+func (i *IPAM) CheckSpace(ctx context.Context, name string) error {
+	if name == "" || i.feed == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, i.sharedTime)
+	defer cancel()
+	if _, err := i.shared.All(ctx); err != nil {
+		return fmt.Errorf("its addresses are in etcd: %w", err)
+	}
+	return nil
+}
+
+// ShareSavedBindings tells the other hosts of a shared space which addresses this host has saved for names. The last
+// host that leaves a pool deletes all its claims, so another host would give those addresses away. It may be repeated.
+func (i *IPAM) ShareSavedBindings(ctx context.Context, lan string, subnets []netip.Prefix) (err error) {
+	for _, p := range i.poolsOfNetwork(lan, subnets) {
+		if !p.Shared() {
+			continue
+		}
+		for _, e := range i.savedBindings.In(p.Pool, nil, i.now()) {
+			if p.isUnbound(e.Name, e.Address) {
+				err = errors.Join(err, i.shared.Keep(ctx, p.Pool, book.Binding{Name: e.Name, Address: e.Address, Released: e.Released}))
+			}
+		}
+	}
+	return err
+}
+
+// isUnbound reports whether a pool that keeps addresses for names has neither this name nor this address in use.
+func (p *pool) isUnbound(name string, a netip.Addr) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	current, _, _ := p.AddressFor(name)
+	return p.Options.Keep != 0 && !current.IsValid() && p.Available(a)
 }

@@ -74,3 +74,29 @@ func TestKeptBlocksAreHandedOverIfNoNetworkFollows(t *testing.T) {
 		}
 	})
 }
+
+func TestSecondHostLeavesAddressOfStoppedContainerAfterHandover(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemoryCluster()
+		all := []*testHost{newHost(t, "alpha", m), newHost(t, "beta", m)}
+		expect(t, all, `
+			alpha: pool local 10.44.0.0/24 space=blue -> BLUE
+			alpha: addr BLUE for db -> 10.44.0.1/24
+			alpha: free BLUE 10.44.0.1 -> ok
+			alpha: unpool BLUE -> ok
+			alpha: pool local 10.44.0.0/24 space=blue -> BLUE`)
+		for range 2 {
+			if err := all[0].ShareSavedBindings(t.Context(), "", dividedSubnets); err != nil {
+				t.Fatal(err)
+			}
+		}
+		expect(t, all, `
+			beta: pool local 10.44.0.0/24 space=blue -> BLUE
+			beta: addr BLUE for other -> 10.44.0.2/24
+			alpha: addr BLUE for db -> 10.44.0.1/24
+			alpha: unpool BLUE -> ok
+			beta: unpool BLUE -> ok`)
+		nothingLeft(t, all)
+	})
+}

@@ -49,6 +49,8 @@ const (
 	// PathExport and PathImport hand the state of a network to its successor.
 	PathExport = "/v1/network/export"
 	PathImport = "/v1/network/import"
+	// PathCheckSuccessor asks whether a network could be created in place of another. It changes nothing.
+	PathCheckSuccessor = "/v1/network/check-successor"
 	// PathFollowRouter decides whether a network takes a new router of its LAN, and PathCheckRouter looks for one.
 	PathFollowRouter = "/v1/network/follow-router"
 	PathCheckRouter  = "/v1/network/check-router"
@@ -59,6 +61,9 @@ const (
 	PathPublish   = "/v1/publish"
 	PathUnpublish = "/v1/unpublish"
 )
+
+// ErrOlderPlugin means that the plugin does not know a request yet.
+var ErrOlderPlugin = errors.New("the plugin is older than this command")
 
 // Call handles a request, and returns a value or a one-line error. body is empty for PathStatus.
 type Call func(ctx context.Context, body []byte) (any, error)
@@ -236,8 +241,8 @@ func roundTrip(ctx context.Context, socket, method, path string, send io.Reader,
 			return startingError(f.Error)
 		}
 		if method == http.MethodPost && resp.StatusCode == http.StatusNotFound {
-			return fmt.Errorf("query %s for %s: the plugin is older than this command; "+
-				"run weft-plugin/weft install from the new bundle: docs/upgrade.md", socket, path)
+			return fmt.Errorf("query %s for %s: %w; "+
+				"run weft-plugin/weft install from the new bundle: docs/upgrade.md", socket, path, ErrOlderPlugin)
 		}
 		if method == http.MethodPost {
 			return errors.New(f.Error) // the error is about the request, so its text does not name the socket

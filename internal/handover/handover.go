@@ -54,6 +54,25 @@ type ImportRequest struct {
 	State   State
 }
 
+// CheckRequest asks whether the plugin would accept a network in place of an existing one, which may be of any driver.
+type CheckRequest struct {
+	Predecessor string // the ID of the network that would be removed first
+	Bridge      string // its bridge, if that is Docker's
+
+	Options  map[string]string
+	Internal bool
+	Subnets  []Subnet
+	OwnIPAM  bool   // whether the addresses would come from the plugin's IPAM
+	Space    string // the IPAM option space, if that is the plugin's IPAM
+	Docker   int    // the engine's major version
+}
+
+// Subnet is a subnet of a network. Gateway is the zero value if it has none.
+type Subnet struct {
+	Pool    netip.Prefix
+	Gateway netip.Addr `json:",omitzero"`
+}
+
 // Merge adds the state of a successor, which may have got only a part of s, and later commands.
 func (s *State) Merge(later State) {
 	s.Predecessors = slices.Compact(slices.Concat(s.Predecessors, later.Predecessors))

@@ -130,6 +130,19 @@ func (s *Host) Release(ctx context.Context, k space.Pool, a netip.Addr) error {
 	return s.Forget(ctx, claimKey(k, a))
 }
 
+// Keep writes the claim of a name whose container is gone, unless the address has a claim.
+func (s *Host) Keep(ctx context.Context, k space.Pool, b book.Binding) error {
+	c := Claim{Version: store.RecordVersion, Kind: book.Kept, Owner: b.Name, Created: time.Now().UTC(), Released: b.Released}
+	v, err := json.Marshal(c)
+	if err != nil {
+		return err
+	}
+	if _, err = s.store.Put(ctx, store.Record{Key: claimKey(k, b.Address), Value: v}); errors.Is(err, store.ErrExists) {
+		return nil
+	}
+	return err
+}
+
 // MarkAuxiliary marks this host's claim as an --aux-address, unless the claim has changed since a revision.
 func (s *Host) MarkAuxiliary(ctx context.Context, k space.Pool, a netip.Addr, rev uint64) error {
 	r, err := s.store.Get(ctx, claimKey(k, a))

@@ -42,8 +42,9 @@ func (d *daemon) adminCalls() map[string]admin.Call {
 		admin.PathFollowRouter: handler(d, (*components).followRouter),
 		admin.PathCheckRouter:  handler(d, (*components).checkRouter),
 
-		admin.PathExport: handler(d, (*components).exportNetwork),
-		admin.PathImport: handler(d, (*components).importNetwork),
+		admin.PathExport:         handler(d, (*components).exportNetwork),
+		admin.PathImport:         handler(d, (*components).importNetwork),
+		admin.PathCheckSuccessor: handler(d, (*components).checkSuccessor),
 
 		admin.PathSecretPrune: handler(d, (*components).pruneSecrets),
 	}

@@ -30,6 +30,14 @@ func (p *components) exportNetwork(ctx context.Context, req handover.ExportReque
 	return x, p.ipam.CheckHandover(lan, subnets)
 }
 
+// checkSuccessor handles `weft network update` and `weft migrate --network` before they stop a container.
+func (p *components) checkSuccessor(ctx context.Context, req handover.CheckRequest) (any, error) {
+	if err := p.driver.CheckSuccessor(ctx, req); err != nil {
+		return nil, err
+	}
+	return struct{}{}, p.ipam.CheckSpace(ctx, req.Space)
+}
+
 func (p *components) exportRemotePolicy(ctx context.Context, vni uint32) (*handover.Export, error) {
 	policy, set, err := p.cluster.RemotePolicy(ctx, vni)
 	if err != nil || set == 0 {
@@ -43,5 +51,6 @@ func (p *components) importNetwork(ctx context.Context, req handover.ImportReque
 	lan, subnets := p.driver.SubnetsOf(req.Network)
 	p.ipam.KeepBlocks(lan, subnets, 0)
 	err := p.driver.ImportNetwork(ctx, req)
-	return struct{}{}, errors.Join(err, p.ipam.ImportReservations(ctx, lan, subnets, req.State.Reservations))
+	err = errors.Join(err, p.ipam.ImportReservations(ctx, lan, subnets, req.State.Reservations))
+	return struct{}{}, errors.Join(err, p.ipam.ShareSavedBindings(ctx, lan, subnets))
 }
