@@ -15,8 +15,8 @@ import (
 
 const (
 	guardPolicy = "policy=closed\nallow any -> * tcp 80\n"
-	// refusedByPlugin passes the checks of the command, and so leads to a rollback.
-	refusedByPlugin = "-o com.docker.network.bridge.name=lan0"
+	// refusedByKernel passes the checks of the command and of the plugin, and so leads to a rollback.
+	refusedByKernel = "-o com.docker.network.bridge.name=default"
 )
 
 // guardedNetwork creates a network that is open by its options, and closed by commands. Of the ports of db, the policy
@@ -45,7 +45,12 @@ func (h sharedHost) checkGuarded(t *testing.T) {
 		}
 	}
 	t.Logf("the start of db: %v", startErr)
-	out, err := harness.Output(h.e.LAN.Client.InNet(harness.Suite.Probe, "dial", "-timeout", "500ms", "tcp", harness.Host4+":8081"))
+	h.wantClosed(t, harness.Host4+":8081")
+}
+
+func (h sharedHost) wantClosed(t *testing.T, port string) {
+	t.Helper()
+	out, err := harness.Output(h.e.LAN.Client.InNet(harness.Suite.Probe, "dial", "-timeout", "500ms", "tcp", port))
 	if err != nil || !strings.Contains(out, `"err"`) {
 		t.Fatalf("the closed port: %s, %v", out, err)
 	}
@@ -57,11 +62,31 @@ func (h sharedHost) checkGuardedAndUp(t *testing.T) {
 	h.checkGuarded(t)
 }
 
+// reopenAsOffered types the commands with which a resumed update offers to open something again.
+func (h sharedHost) reopenAsOffered(t *testing.T, out string) {
+	t.Helper()
+	for line := range strings.Lines(out) {
+		if strings.Contains(line, "was closed already") {
+			h.pasteCommands(t, line)
+		}
+	}
+}
+
 // killedAfter returns a host on which weft is killed when its call of docker with that number has ended.
 func (h sharedHost) killedAfter(t *testing.T, call int) sharedHost {
 	t.Helper()
-	h.path = filepath.Join(h.e.Dir, "killing")
-	script := fmt.Sprintf("#!/bin/sh\nPATH=${PATH#*:}\necho >>\"$0.calls\"\nif [ $(wc -l <\"$0.calls\") = %d ]; then %s; fi\nexec docker \"$@\"\n", call, killWeft)
+	return h.atCalls(t, map[int]string{call: killWeft})
+}
+
+// atCalls returns a host that runs shell commands before weft's calls of docker with these numbers.
+func (h sharedHost) atCalls(t *testing.T, commands map[int]string) sharedHost {
+	t.Helper()
+	h.path = filepath.Join(h.e.Dir, "counting")
+	script := "#!/bin/sh\nPATH=${PATH#*:}\necho >>\"$0.calls\"\ncase $(wc -l <\"$0.calls\") in\n"
+	for call, command := range commands {
+		script += fmt.Sprintf("%d) %s\n;;\n", call, command)
+	}
+	script += "esac\nexec docker \"$@\"\n"
 	const install = `mkdir -p "$0" && cd "$0" && rm -f docker.calls && printf %s "$1" >docker && chmod +x docker`
 	if out, err := h.try("sh", "-c", install, h.path, script); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -78,12 +103,12 @@ func TestNetworkUpdateStaysClosedAfterKillAtEveryStep(t *testing.T) {
 	for _, run := range []struct {
 		flags, end string
 		calls      int
-	}{{"", "is updated", 5}, {refusedByPlugin, "is as it was", 7}} {
+	}{{"", "is updated", 5}, {refusedByKernel, "is as it was", 7}} {
 		for call := 1; call <= run.calls; call++ {
 			command := fmt.Sprintf("network update shop -y -o mtu=%d %s", 1400+call, run.flags)
 			h.killedAfter(t, call).weft(t, command, "killed")
 			h.checkGuarded(t)
-			h.weft(t, command, "did not finish", run.end)
+			h.reopenAsOffered(t, h.weft(t, command, "did not finish", run.end))
 			h.checkGuardedAndUp(t)
 		}
 		h.killedAfter(t, run.calls+1).weft(t, "network update shop -y -o mtu=1300 "+run.flags, run.end) // No step was left out.
@@ -135,8 +160,12 @@ func TestResumedNetworkUpdateRestoresOnlyWhatWasNotRemoved(t *testing.T) {
 
 	const beforeImport, afterImport = 3, 4
 	h.killedAfter(t, beforeImport).weft(t, "network update blue -y -o rate_in=20mbit", "killed")
-	h.weft(t, "network update blue -y", "is updated")
-	h.weft(t, "status --json", hostAddress, reserved)
+	out := h.weft(t, "network update blue -y", "is updated", "stays closed") // The user may have removed it meanwhile.
+	if strings.Contains(h.weft(t, "status --json", reserved), hostAddress) {
+		t.Error("the host's address has returned unasked")
+	}
+	h.reopenAsOffered(t, out)
+	h.weft(t, "status --json", hostAddress)
 
 	h.killedAfter(t, afterImport).weft(t, "network update blue -y -o rate_in=30mbit", "killed")
 	h.weft(t, "expose blue --remove")
@@ -159,7 +188,7 @@ func TestNetworkUpdateStaysClosedAfterPowerCutAtEveryStep(t *testing.T) {
 			h := sharedHost{newCutProject(t).composeProject}
 			h.guardedNetwork(t)
 			h.checkGuardedAtEveryCut(t, loss, "-o mtu=1400", "<nil>")
-			h.checkGuardedAtEveryCut(t, loss, refusedByPlugin, "is as it was")
+			h.checkGuardedAtEveryCut(t, loss, refusedByKernel, "is as it was")
 		})
 	}
 }

@@ -51,7 +51,7 @@ func TestNetworkUpdateKeepsStateOfBridge(t *testing.T) {
 		t.Fatal("a refused update has replaced the network")
 	}
 
-	h.weft(t, "network update shop -y "+refusedByPlugin, "is as it was", "exit status 1")
+	h.weft(t, "network update shop -y "+refusedByKernel, "is as it was", "exit status 1")
 	bridge := "wfb" + e.NetworkID(t, "shop")[:12]
 	e.Net(t, "nft", "add table inet owner; add chain inet owner in { type filter hook input priority 0; }; add rule inet owner in iifname "+bridge+" tcp dport 22 drop")
 	h.weft(t, "network update shop -y -o mtu=1400 --ipv6", "is updated")
@@ -86,6 +86,13 @@ func TestNetworkUpdateKeepsStateOfBridge(t *testing.T) {
 	e.CheckAgrees(t)
 }
 
+// refusingCreation returns a host on which the next update fails after it has removed the network.
+func (h sharedHost) refusingCreation(t *testing.T) sharedHost {
+	t.Helper()
+	const creation = 3
+	return h.atCalls(t, map[int]string{creation: "echo refused >&2; exit 1"})
+}
+
 func TestNetworkUpdateKeepsLeasesAndPins(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "a move and several updates")
@@ -101,7 +108,8 @@ func TestNetworkUpdateKeepsLeasesAndPins(t *testing.T) {
 	e.Run(t, generated, "--network", "old")
 	h.docker(t, "rm -f gone")
 	dynamic := e.Address(t, generated, "old")
-	h.weft(t, "network update old -y -o mtu=9000", "as if it had --ip", "is as it was")
+	h.weft(t, "network update old -y -o mtu=9000", "mtu 9000 is more than", "nothing was changed")
+	h.refusingCreation(t).weft(t, "network update old -y -o mtu=1400", "as if it had --ip", "is as it was")
 	e.Sees(t, e.Machine, dynamic+":80", generated)
 	h.docker(t, "rm -f pihole "+generated)
 	h.docker(t, "network rm old")
@@ -124,10 +132,13 @@ func TestNetworkUpdateKeepsLeasesAndPins(t *testing.T) {
 	}
 	places := func() string { return fmt.Sprint(e.PlaceOf(t, "dns", "lan"), e.PlaceOf(t, "app", "lan")) }
 	before := places()
-	for _, step := range [][2]string{{"-o mtu=9000", "is as it was"}, {"-o host_access=true", "is updated"}, {"--ipv6", "is updated"}} {
-		h.weft(t, "network update lan -y "+step[0], step[1])
+	for _, step := range []struct {
+		host       sharedHost
+		flags, end string
+	}{{h.refusingCreation(t), "-o mtu=1400", "is as it was"}, {h, "-o host_access=true", "is updated"}, {h, "--ipv6", "is updated"}} {
+		step.host.weft(t, "network update lan -y "+step.flags, step.end)
 		if got := places(); got != before {
-			t.Errorf("after %s: got %s, want %s", step[0], got, before)
+			t.Errorf("after %s: got %s, want %s", step.flags, got, before)
 		}
 	}
 	e.Sees(t, e.Machine, e.Address(t, "app", "lan")+":80", "app")

@@ -83,19 +83,22 @@ the network further options.`,
 		if flags.Changed("plugin") {
 			o.Plugin = flags.Lookup("plugin").Value.String()
 		}
+		var driver networkDriver
 		if !o.Undo {
 			name, err := pluginName()
 			if err != nil {
 				return err
 			}
-			if o.Driver, err = p.migrationDriver(c.Context(), name); err != nil {
+			if driver, err = p.migrationDriver(c.Context(), name); err != nil {
 				return err
 			}
 		}
+		o.Driver = driver.name
 		o.Engine, o.EngineErr = o.Docker.ReadConfig(c.Context())
 		o.Endpoints = p.allEndpoints
 		if len(*networks) > 0 {
-			return p.migrateNetwork(c.Context(), moveRequest{network: (*networks)[0], changes: changes, yes: *yes}, o, newRunner())
+			r := moveRequest{network: (*networks)[0], changes: changes, yes: *yes, socket: driver.socket}
+			return p.migrateNetwork(c.Context(), r, o, newRunner())
 		}
 		plan, err := migrate.NewPlan(c.Context(), o)
 		if layout, ok := errors.AsType[migrate.LayoutError](err); ok {
@@ -143,15 +146,23 @@ func noMigrateArgs(c *cobra.Command, words []string) error {
 	return nil
 }
 
-// migrationDriver returns the driver name of an enabled plugin, or of weft as a service.
-func (p program) migrationDriver(ctx context.Context, name string) (string, error) {
+// migrationDriver returns an enabled plugin, or weft as a service.
+func (p program) migrationDriver(ctx context.Context, name string) (networkDriver, error) {
 	findService := func() (string, error) {
-		socket := p.hostPath(filepath.Join(filepath.Dir(daemon.DefaultSocket), name+".sock"))
-		_, err := os.Stat(socket)
-		return socket, err
+		_, err := os.Stat(p.hostPath(filepath.Join(filepath.Dir(daemon.DefaultSocket), name+".sock")))
+		return p.serviceAdminSocket(ctx), err
 	}
-	driver, err := p.findDriver(ctx, name, findService, false)
-	return driver.name, err
+	return p.findDriver(ctx, name, findService, false)
+}
+
+// serviceAdminSocket returns the admin socket of weft as a service, or "" if the host has several or none.
+func (p program) serviceAdminSocket(ctx context.Context) string {
+	sockets, _ := p.findSockets(ctx, "") // Without the socket, a move only lacks the plugin's check.
+	sockets = slices.DeleteFunc(sockets, isManagedSocket)
+	if len(sockets) != 1 {
+		return ""
+	}
+	return sockets[0]
 }
 
 // recordMigration tells weft uninstall of a project. That takes root and a managed plugin, and the move needs neither.

@@ -57,7 +57,7 @@ type moveRequest struct {
 	network     string
 	changes     netmove.Changes
 	update, yes bool
-	socket      string // the plugin's admin socket, for an update
+	socket      string // the plugin's admin socket, if it is known
 }
 
 // migrateNetwork moves or updates a network that no Compose project owns.

@@ -136,7 +136,7 @@ func (p program) findDriver(ctx context.Context, name string, find func() (strin
 	}
 	plugin, err := client.Manage(ctx, name)
 	if errors.Is(err, engine.ErrNoPlugin) {
-		if socket, err := find(); err == nil && filepath.Base(filepath.Dir(socket)) != "propagated-mount" {
+		if socket, err := find(); err == nil && !isManagedSocket(socket) {
 			return networkDriver{name: name, socket: socket}, nil
 		}
 		return d, fmt.Errorf("plugin %s: not installed; type weft install, or choose one of docker plugin ls with --plugin", name)
@@ -164,6 +164,11 @@ func (p program) findDriver(ctx context.Context, name string, find func() (strin
 	source := current[settings.EngineSource]
 	d.hasNames = source != "" && source != defaults[settings.EngineSource]
 	return d, nil
+}
+
+// isManagedSocket reports whether an admin socket is that of a managed plugin.
+func isManagedSocket(socket string) bool {
+	return filepath.Base(filepath.Dir(socket)) == "propagated-mount"
 }
 
 func (d networkDriver) survey(ctx context.Context, vni uint32) (s cluster.Survey, err error) {

@@ -20,9 +20,11 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
+// ProbeInterval is the pause before each round of probes.
+const ProbeInterval = time.Second
+
 const (
 	probeTimeout   = 2 * time.Second
-	probeInterval  = time.Second
 	parallelProbes = 32
 	// closeTimeout is how long a connection must stay open. A proxy accepts it even if the container does not listen.
 	closeTimeout = 500 * time.Millisecond
@@ -171,25 +173,31 @@ func (sc Scope) await(ctx context.Context, probes []Probe) (healthPending bool, 
 		select {
 		case <-ctx.Done():
 			return false, fmt.Errorf("the check was %w", steps.Interrupted(ctx))
-		case <-time.After(probeInterval):
+		case <-time.After(ProbeInterval):
 		}
 		all, err := sc.Docker.Containers(context.WithoutCancel(ctx))
 		if err != nil {
 			return false, err
 		}
-		results := runProbes(ctx, probes, sc.members(all))
 		expired := time.Now().After(deadline)
-		if expired { // The interval of a health check may be longer than the wait.
-			pending := func(err error) bool { return errors.Is(err, errHealthPending) }
-			healthPending = slices.ContainsFunc(results, pending)
-			results = slices.DeleteFunc(results, pending)
-		}
-		err = cmp.Or(results...)
-		if err == nil {
-			return healthPending, nil
-		}
-		if expired {
-			return false, fmt.Errorf("%w; if it needs more than %v to start, raise --wait", err, sc.Wait)
+		healthPending, err = sc.RunProbes(ctx, probes, all, expired)
+		if err == nil || expired {
+			return healthPending, err
 		}
 	}
+}
+
+// RunProbes runs one round of probes, and returns the first failure. Once the wait has expired, a health check without
+// a result is no failure: its interval may be longer than the wait.
+func (sc Scope) RunProbes(ctx context.Context, probes []Probe, all []engine.Container, expired bool) (healthPending bool, err error) {
+	results := runProbes(ctx, probes, sc.members(all))
+	if !expired {
+		return false, cmp.Or(results...)
+	}
+	pending := func(err error) bool { return errors.Is(err, errHealthPending) }
+	healthPending = slices.ContainsFunc(results, pending)
+	if err := cmp.Or(slices.DeleteFunc(results, pending)...); err != nil {
+		return false, fmt.Errorf("%w; if it needs more than %v to start, raise --wait", err, sc.Wait)
+	}
+	return healthPending, nil
 }

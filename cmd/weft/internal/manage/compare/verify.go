@@ -9,11 +9,11 @@ import (
 
 // Result is what the checks after a move have found. It is valid with an error too.
 type Result struct {
-	Unannounced []string // the lines about the changes that showed only afterwards
-	Closed      bool     // whether the latest comparison has passed
+	Unannounced   []string // the lines about the changes that showed only afterwards
+	Closed        bool     // whether the latest comparison has passed
+	HealthPending bool     // whether the wait ended before a health check had a result
 
-	portsUnknown  bool // whether the plugin did not tell its ports
-	healthPending bool // whether the wait ended before a health check had a result
+	portsUnknown bool // whether the plugin did not tell its ports
 }
 
 // Compare finds the changes that were not announced. If one opens something, a move to weft fails.
@@ -66,7 +66,7 @@ func (sc Scope) Verify(ctx context.Context, b Baseline, probes []Probe) (Result,
 		return r, err
 	}
 	r, err = sc.Compare(ctx, b)
-	r.healthPending = healthPending
+	r.HealthPending = healthPending
 	return r, err
 }
 
@@ -102,7 +102,7 @@ func (sc Scope) Summary(probes []Probe, r Result) (lines []string) {
 	if len(ports) > 0 {
 		lines = append(lines, "TCP ports that answer as before: "+strings.Join(sortedKeys(ports), ", "))
 	}
-	if r.healthPending {
+	if r.HealthPending {
 		lines = append(lines, "A health check has no result yet; watch it in docker ps.")
 	}
 	return append(lines, r.Unannounced...)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/admin"
@@ -21,11 +20,24 @@ func (p *Plan) export(ctx context.Context, req handover.ExportRequest) (x *hando
 	return x, nil
 }
 
-// recreateSteps returns the steps that replace the present network, if any, by n.
-func (p *Plan) recreateSteps(n network, forward bool) []steps.Step {
+// removeSteps returns the steps that remove the present network, if any.
+func (p *Plan) removeSteps() []steps.Step {
+	remove := p.options.Docker.Step("network", "rm", "--", p.name())
+	remove.Skip = func(ctx context.Context) bool {
+		id, err := p.presentID(context.WithoutCancel(ctx))
+		return err == nil && id == ""
+	}
+	if !p.Updates() {
+		return []steps.Step{remove}
+	}
+	return []steps.Step{{Do: p.saveState}, remove}
+}
+
+// createSteps returns the steps that create the network n.
+func (p *Plan) createSteps(n network, forward bool) []steps.Step {
 	create := p.options.Docker.Step(n.createArgs()...)
 	if !p.Updates() {
-		return []steps.Step{p.removeStep(), create}
+		return []steps.Step{create}
 	}
 	// The policy and antispoof are options of the new network, so it never exists without them. saveState may change
 	// them in the journal, whose options n shares.
@@ -41,7 +53,7 @@ func (p *Plan) recreateSteps(n network, forward bool) []steps.Step {
 		}
 		return nil
 	}
-	return []steps.Step{{Do: p.saveState}, p.removeStep(), create, {Do: restore}}
+	return []steps.Step{create, {Do: restore}}
 }
 
 // saveState adds what commands have changed since the plan was made to the journal, with both of its networks.
@@ -67,7 +79,7 @@ func (p *Plan) saveState(ctx context.Context) error {
 	maps.DeleteFunc(untyped, func(key, _ string) bool { return p.move.Changes.hasAny(key) })
 	handover.SetOptions(p.move.From.Options, x.Overrides)
 	handover.SetOptions(p.move.To.Options, untyped)
-	return safefile.WriteJSON(p.journalPath(), p.move)
+	return p.saveJournal()
 }
 
 // latestState exports the network with that ID. While an overlay is gone, another host may set a policy, and the plugin
@@ -97,14 +109,18 @@ func (p *Plan) restoreCommands() (lines []string) {
 		lines = append(lines, p.options.Sudo+steps.Line("weft address reserve", args...))
 	}
 	slices.Sort(lines)
+	if len(p.move.Handover.HostAddrs) > 0 {
+		lines = append(lines, p.exposeCommand())
+	}
+	return lines
+}
+
+func (p *Plan) exposeCommand() string {
 	args := []string{p.name()}
 	for _, a := range p.move.Handover.HostAddrs {
 		args = append(args, a.Addr().String())
 	}
-	if len(args) > 1 {
-		lines = append(lines, p.options.Sudo+steps.Line("weft expose", args...))
-	}
-	return lines
+	return p.options.Sudo + steps.Line("weft expose", args...)
 }
 
 func (p *Plan) restoreState(ctx context.Context, forward bool) error {
@@ -121,43 +137,5 @@ func (p *Plan) restoreState(ctx context.Context, forward bool) error {
 		return err
 	}
 	p.move.Imported = id
-	return safefile.WriteJSON(p.journalPath(), p.move)
-}
-
-// publishSteps returns the steps that open the ports of `weft publish` again which the plugin could not save.
-func (p *Plan) publishSteps() (list []steps.Step) {
-	for _, m := range p.move.Members {
-		if !m.Running || m.Endpoint == nil || len(p.move.UnsavedPorts[m.Endpoint.ID]) == 0 {
-			continue
-		}
-		words := append([]string{m.Name}, p.move.UnsavedPorts[m.Endpoint.ID]...)
-		line := steps.Line("weft publish", words...)
-		publish := func(ctx context.Context) error {
-			if err := p.options.Publish(ctx, words); err != nil {
-				p.warnings = append(p.warnings, fmt.Sprintf("Warning: %s failed: %v", line, err))
-			}
-			return nil
-		}
-		list = append(list, steps.Step{Line: line, Do: publish})
-	}
-	return list
-}
-
-// withheldPorts returns a line for each port of `weft publish` that a changed option keeps closed.
-func (p *Plan) withheldPorts(ctx context.Context) (lines []string) {
-	if !p.Updates() {
-		return nil
-	}
-	id, _ := p.presentID(ctx) // If a query fails, weft status still shows these ports.
-	endpoints, _ := p.options.Endpoints(ctx)
-	for _, e := range endpoints {
-		if e.Network != id {
-			continue
-		}
-		for _, w := range e.WithheldPorts {
-			lines = append(lines, fmt.Sprintf("Warning: %s stays closed, because %s; to open it, repeat its weft publish", w.Port, w.Reason))
-		}
-	}
-	slices.Sort(lines)
-	return lines
+	return p.saveJournal()
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
@@ -33,6 +34,8 @@ type journal struct {
 	UnsavedPorts map[string][]string `json:",omitempty"` // by the IDs of the members' endpoints
 	// Imported is the ID of the last network that has got all of Handover. What it lacks later, the user has removed.
 	Imported string `json:",omitempty"`
+	// Starting is when the move began to start the members. It is zero again before the move stops them.
+	Starting time.Time `json:",omitzero"`
 }
 
 func (j journal) leavesWeft() bool { return j.To.compared().BuiltIn() }
@@ -142,15 +145,23 @@ func (p *Plan) writeJournal(ctx context.Context) error {
 	if err := p.checkUnchanged(ctx); err != nil {
 		return err
 	}
-	return safefile.WriteJSON(p.journalPath(), p.move)
+	if err := p.leaveClosed(ctx); err != nil {
+		return err
+	}
+	p.move.Starting = time.Time{}
+	return p.saveJournal()
 }
 
-// isObsolete reports whether a probe needs a container that has been removed or renamed since an earlier run, or a
+func (p *Plan) saveJournal() error { return safefile.WriteJSON(p.journalPath(), p.move) }
+
+// isObsolete reports whether a probe needs a container that has been removed, renamed or has finished, or a
 // port that the user's changes may close.
 func (j journal) isObsolete(probe compare.Probe) bool {
 	if probe.Port.IsValid() && j.Changes.hasAny(portOptions...) {
 		return true
 	}
-	hasAlias := func(m member) bool { return m.Endpoint != nil && slices.Contains(m.Endpoint.Aliases, probe.Name) }
+	hasAlias := func(m member) bool {
+		return m.Running && m.Endpoint != nil && slices.Contains(m.Endpoint.Aliases, probe.Name)
+	}
 	return !slices.Contains(j.running(), probe.Replica) || probe.Name != "" && !slices.ContainsFunc(j.Members, hasAlias)
 }

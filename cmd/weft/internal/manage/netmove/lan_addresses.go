@@ -135,7 +135,9 @@ func (p *Plan) changedLANAddresses(ctx context.Context) (lines []string) {
 	return lines
 }
 
-func (p *Plan) beforeDocker29() bool {
+func (p *Plan) beforeDocker29() bool { return p.dockerMajor() < 29 }
+
+func (p *Plan) dockerMajor() int {
 	e := engine.Engine{Version: p.info.ServerVersion}
-	return e.MajorVersion() < 29
+	return e.MajorVersion()
 }

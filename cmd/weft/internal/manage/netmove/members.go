@@ -34,20 +34,77 @@ func (p *Plan) readMembers(ctx context.Context) error {
 		p.notef("Warning: Docker's files could not be read. A fixed MAC address stays only on a container's first network.")
 	}
 	readers := portreader.Find(all)
-	var members []member
 	for _, c := range p.containers {
 		if err := p.move.From.checkContainer(c); err != nil {
 			return err
 		}
-		members = append(members, p.move.memberOf(c))
 		service := compare.ServiceOf(c)
 		service.PortReader = readers.Reason(c)
 		p.options.Services = append(p.options.Services, service)
 	}
-	p.move.Members = members
+	p.setMembers(p.containers)
 	p.options.Networks = []string{p.name()}
 	p.options.Rules = hostrules.Read(ctx, p.options.Superuser)
 	return p.checkFixedMACs(ctx)
+}
+
+// followMembers reads the containers again during the run. Other programs may remove, create or start them at any time.
+func (p *Plan) followMembers(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
+	all, err := p.options.Docker.Containers(ctx)
+	if err != nil {
+		return err
+	}
+	list := p.move.selectMembers(all)
+	isNew := func(c engine.Container) bool { return p.move.indexOf(c) < 0 }
+	if slices.ContainsFunc(list, isNew) {
+		if _, err := p.options.Docker.ReadFixedMACs(ctx, list); err != nil {
+			return err
+		}
+	}
+	before := p.move.Members
+	p.setMembers(list)
+	p.move.Probes = slices.DeleteFunc(p.move.Probes, p.move.isObsolete)
+	if slices.Equal(before, p.move.Members) {
+		return nil
+	}
+	return p.saveJournal()
+}
+
+// setMembers makes the containers the move's members, and notes those that ran and will not run again.
+func (p *Plan) setMembers(containers []engine.Container) {
+	var members []member
+	running := map[string]bool{}
+	for _, c := range containers {
+		m := p.move.memberOf(c)
+		members = append(members, m)
+		running[m.ID] = m.Running
+		p.lastSeen[m.ID] = c
+	}
+	for _, m := range p.move.Members {
+		if m.Running && !running[m.ID] {
+			p.ended = append(p.ended, m)
+		}
+	}
+	p.move.Members = members
+}
+
+// memberByID returns the present state of a member, unless its container has been removed.
+func (j journal) memberByID(id string) (member, bool) {
+	i := j.indexOf(engine.Container{ID: id})
+	if i < 0 {
+		return member{}, false
+	}
+	return j.Members[i], true
+}
+
+// hasFinished reports whether a container that the move has started has ended with success, as a job does.
+func (j journal) hasFinished(c engine.Container) bool {
+	return j.hasStartedAgain(c) && c.State.Status == "exited" && c.State.ExitCode == 0
+}
+
+func (j journal) hasStartedAgain(c engine.Container) bool {
+	return !j.Starting.IsZero() && c.State.StartedAt.After(j.Starting)
 }
 
 func (j journal) indexOf(c engine.Container) int {
@@ -60,7 +117,7 @@ func (j journal) indexOf(c engine.Container) int {
 func (j journal) memberOf(c engine.Container) member {
 	m := member{ID: c.ID, Name: c.Name, Running: c.State.Running}
 	if i := j.indexOf(c); i >= 0 {
-		m.Running = m.Running || j.Members[i].Running
+		m.Running = m.Running || j.Members[i].Running && !j.hasFinished(c)
 		m.Endpoint = j.Members[i].Endpoint
 	} else if c.AttachedTo(j.From.Name) {
 		m.Endpoint = new(c.Endpoint(j.From.Name))
@@ -100,18 +157,31 @@ func (p *Plan) checkUnchanged(ctx context.Context) error {
 		}
 		return states
 	}
-	if !maps.Equal(describe(p.containers), describe(p.move.selectMembers(all))) {
+	now := p.move.selectMembers(all)
+	if !maps.Equal(describe(p.containers), describe(now)) {
 		return fmt.Errorf("the containers of %s have changed meanwhile, so nothing was done; repeat this command", p.name())
 	}
+	p.setMembers(now)
 	return nil
 }
 
 // running returns the names of the members that run after the move.
-func (j journal) running() (names []string) {
+func (j journal) running() []string {
+	return namesOf(j.membersWhere(func(m member) bool { return m.Running }))
+}
+
+func (j journal) membersWhere(matches func(member) bool) (list []member) {
 	for _, m := range j.Members {
-		if m.Running {
-			names = append(names, m.Name)
+		if matches(m) {
+			list = append(list, m)
 		}
+	}
+	return list
+}
+
+func namesOf(members []member) (names []string) {
+	for _, m := range members {
+		names = append(names, m.Name)
 	}
 	return names
 }

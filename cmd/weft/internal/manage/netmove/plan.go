@@ -26,7 +26,7 @@ type Options struct {
 	Sudo    string // Sudo precedes the commands that the user is advised to type.
 	Changes Changes
 	Update  bool   // Update means that the network is on weft, and stays there.
-	Socket  string // Socket is the plugin's admin socket. Only an update needs it.
+	Socket  string // Socket is the plugin's admin socket. It is "" if it is unknown, as for --undo.
 	// Publish runs weft publish with these arguments.
 	Publish func(context.Context, []string) error
 	// Scope has the direction and the facts of the host. The plan fills in networks, services and rules.
@@ -49,6 +49,10 @@ type Plan struct {
 	grants     []compare.Grant
 	unchanged  bool     // whether an update finds the network as it should be
 	warnings   []string // what the run could not restore
+
+	lastSeen    map[string]engine.Container // the members' latest state during the run, by ID
+	ended       []member                    // the members that ran, and have been removed or have finished since
+	unpublished map[string]error            // why a step of weft publish has failed, by its line
 }
 
 // NewPlan reads a network and its containers. It changes nothing, but keeps other moves out until [Plan.Close].
@@ -57,7 +61,7 @@ func NewPlan(ctx context.Context, o Options) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Plan{options: o, info: info}
+	p := &Plan{options: o, info: info, lastSeen: map[string]engine.Container{}, unpublished: map[string]error{}}
 	if err := p.lockJournal(); err != nil {
 		return nil, err
 	}
@@ -104,6 +108,9 @@ func (p *Plan) prepare(ctx context.Context) error {
 	}
 	if p.reverses() {
 		return nil
+	}
+	if err := p.askPlugin(ctx); err != nil {
+		return err
 	}
 	return p.predict(ctx)
 }

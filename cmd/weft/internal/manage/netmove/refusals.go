@@ -90,7 +90,7 @@ func (n network) checkContainer(c engine.Container) error {
 	switch {
 	case c.State.Running && c.HostConfig.AutoRemove:
 		return fmt.Errorf("container %s has --rm, so stopping would remove it; stop it yourself, and run it again after the move", c.Name)
-	case c.State.Running && c.Config.Labels["com.docker.swarm.task.id"] != "":
+	case c.State.Running && isSwarmTask(c):
 		return fmt.Errorf("container %s is a swarm's task; first type: %s", c.Name, steps.Line("docker", "network", "disconnect", n.Name, c.Name))
 	case c.State.Paused:
 		return fmt.Errorf("container %s is paused; type: docker unpause %[1]s", c.Name)
@@ -103,6 +103,8 @@ func (n network) checkContainer(c engine.Container) error {
 	}
 	return nil
 }
+
+func isSwarmTask(c engine.Container) bool { return c.Config.Labels["com.docker.swarm.task.id"] != "" }
 
 // namedByID reports whether a container was created with the network's ID, or its beginning. Docker 26 to 29 look
 // that up at each start.

@@ -1,8 +1,12 @@
 package netmove
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
@@ -21,18 +25,77 @@ func (p *Plan) rollBackAfter(ctx context.Context, runner steps.Runner, cause err
 	return fmt.Errorf("%w; the network %s uses %s again", cause, p.name(), p.move.From.driverText())
 }
 
-// rollBack restores the original network. If that fails, the journal stays. An interrupt does not cancel it.
+// reverse ends an unfinished move by going back, as the user has asked.
+func (p *Plan) reverse(ctx context.Context, runner steps.Runner) error {
+	if err := p.rollBack(ctx, runner); err != nil {
+		return err
+	}
+	if len(p.failedMembers()) > 0 {
+		return fmt.Errorf("the network %s uses %s again", p.name(), p.move.From.driverText())
+	}
+	return nil
+}
+
+// rollBack restores the original network, and starts as many members as it can. If the network or an endpoint cannot
+// be restored, the journal stays. An interrupt does not cancel it.
 func (p *Plan) rollBack(ctx context.Context, runner steps.Runner) error {
 	ctx = context.WithoutCancel(ctx)
-	list := p.replaceSteps(p.original(), false)
-	if id, err := p.presentID(ctx); err == nil && id == p.move.From.ID {
-		list = p.startSteps()
-	}
-	list = append(list, p.options.Docker.RemoveJournal(p.journalPath()))
-	if err := runner.Run(ctx, list...); err != nil {
+	if err := p.restoreAndStart(ctx, runner); err != nil {
 		return fmt.Errorf("%w; the %s is unfinished: correct the cause and repeat this command, or remove %s to give it up", err, p.Verb(), p.journalPath())
 	}
 	return nil
+}
+
+func (p *Plan) restoreAndStart(ctx context.Context, runner steps.Runner) error {
+	n := p.move.From
+	var connectErr error
+	if id, err := p.presentID(ctx); err != nil || id != n.ID {
+		n = p.original()
+		if err := p.removeInSpiteOfStarts(ctx, runner); err != nil {
+			return err
+		}
+		if err := runner.Run(ctx, append(p.createSteps(n, false), steps.Check(p.followMembers))...); err != nil {
+			return err
+		}
+		for _, step := range p.connectAllSteps(n, false) { // One member must not keep the others down.
+			connectErr = cmp.Or(connectErr, runner.Run(ctx, step))
+		}
+	}
+	startErr := p.startMembers(ctx, runner, n)
+	if startErr != nil && !errors.As(startErr, new(startError)) {
+		return startErr
+	}
+	_, err := p.awaitMembers(ctx, runner, n)
+	if err != nil && len(p.failedMembers()) == 0 { // The last line names those that have failed.
+		p.warnings = append(p.warnings, fmt.Sprintf("Warning: %v", err))
+	}
+	if connectErr != nil {
+		return connectErr
+	}
+	return runner.Run(ctx, p.options.Docker.RemoveJournal(p.journalPath()))
+}
+
+// removalTries is how often a rollback stops the members that another program starts again.
+const removalTries = 3
+
+// removeInSpiteOfStarts stops the members, also those that have come during the move, and removes the network.
+func (p *Plan) removeInSpiteOfStarts(ctx context.Context, runner steps.Runner) (err error) {
+	for range removalTries {
+		if err = p.followMembers(ctx); err != nil {
+			return err
+		}
+		p.move.Starting = time.Time{}
+		if err = p.saveJournal(); err != nil {
+			return err
+		}
+		if err = runner.Run(ctx, slices.Concat(p.stopSteps(), p.disconnectSteps(), p.removeSteps())...); err == nil {
+			return nil
+		}
+		if p.followMembers(ctx) != nil || !slices.ContainsFunc(p.move.Members, p.runs) {
+			break
+		}
+	}
+	return err
 }
 
 // original returns the network that a rollback creates. A bridge is named after its network's ID, so it gets the

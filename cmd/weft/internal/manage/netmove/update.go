@@ -161,7 +161,7 @@ func (n *network) takeSubnets(subnets []status.Subnet) {
 }
 
 // planUpdate adds what depends on the containers and on the host's rules.
-func (p *Plan) planUpdate() error {
+func (p *Plan) planUpdate(ctx context.Context) error {
 	for _, c := range p.containers { // Only a new network refuses this, so the rollback would too.
 		if err := record.CheckAllowedAddresses(c.Endpoint(p.name()).DriverOpts["allowed_addresses"]); err != nil {
 			return fmt.Errorf("container %s: %w", c.Name, err)
@@ -176,6 +176,50 @@ func (p *Plan) planUpdate() error {
 	p.noteVLAN()
 	p.noteRandomPorts()
 	p.noteLANAddresses(p.move.networksWith(p.move.To))
+	p.noteLostResolvers()
+	return p.noteDrains(ctx)
+}
+
+// filtersEgress reports whether a network has egress_allow or an egress gateway.
+func filtersEgress(n compare.Network) bool {
+	return n.Options["egress_allow"] != "" || !slices.Contains([]string{"driver", "engine", "none"}, n.Egress())
+}
+
+// noteLostResolvers names the containers that will find no outside names. Docker forwards the queries of a container
+// without --dns only if it has a default route.
+func (p *Plan) noteLostResolvers() {
+	after := p.move.networksWith(p.move.To)
+	if filtersEgress(p.move.From.compared()) || !filtersEgress(after[p.name()]) {
+		return
+	}
+	hasDefaultRoute := func(e engine.Endpoint) bool {
+		n := after[e.NetworkName]
+		return n.Egress() != "none" && !filtersEgress(n)
+	}
+	for _, c := range p.containers {
+		if len(c.Endpoints) > 0 && len(c.HostConfig.DNS) == 0 && !slices.ContainsFunc(c.Endpoints, hasDefaultRoute) {
+			p.notef("Changes: %s will resolve no outside name, not even an allowed one, until you recreate it with --dns 1.1.1.1 "+
+				"or another public address", c.Name)
+		}
+	}
+}
+
+// noteDrains names the containers whose `weft drain` ends with their restart.
+func (p *Plan) noteDrains(ctx context.Context) error {
+	endpoints, err := p.options.Endpoints(ctx)
+	if err != nil {
+		return err
+	}
+	for _, c := range p.containers {
+		isDrained := func(e status.Endpoint) bool {
+			isOwn := func(own engine.Endpoint) bool { return own.ID == e.ID }
+			return e.Announcement == record.Drained && slices.ContainsFunc(c.Endpoints, isOwn)
+		}
+		if slices.ContainsFunc(endpoints, isDrained) {
+			p.notef("%s%s is drained, and the restart announces it to the routers again; to keep it out, first type: %s",
+				compare.OpensPrefix, c.Name, steps.Line("docker stop", c.Name))
+		}
+	}
 	return nil
 }
 

@@ -1,0 +1,115 @@
+package netmove
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/supervise"
+)
+
+// awaitMembers waits until the probes pass. All members start at once, so a program may end because its database is not
+// ready yet. Such members are started again once the others are healthy, and once more when the wait has expired.
+func (p *Plan) awaitMembers(ctx context.Context, runner steps.Runner, n network) (healthPending bool, err error) {
+	tries := restartTries{limit: len(p.move.Members)}
+	deadline := time.Now().Add(p.options.Wait)
+	for supervise.Sleep(ctx, compare.ProbeInterval) {
+		if err := p.followMembers(ctx); err != nil {
+			return false, err
+		}
+		expired := time.Now().After(deadline)
+		failed := p.failedMembers()
+		switch {
+		case len(failed) == 0:
+			healthPending, err = p.runProbes(ctx, p.move.Probes, expired)
+			if err == nil || expired {
+				return healthPending, err
+			}
+		case tries.areExhausted(failed, expired):
+			return false, p.failure(failed[0])
+		case expired || tries.isNew(failed) && p.othersAreReady(ctx):
+			tries.add(failed, expired)
+			if err := p.startAgain(ctx, runner, n, failed); err != nil {
+				return false, err
+			}
+			deadline = time.Now().Add(p.options.Wait)
+		}
+	}
+	return false, fmt.Errorf("the check was %w", steps.Interrupted(ctx))
+}
+
+func (p *Plan) runProbes(ctx context.Context, probes []compare.Probe, expired bool) (healthPending bool, err error) {
+	var containers []engine.Container
+	for _, m := range p.move.Members {
+		containers = append(containers, p.lastSeen[m.ID])
+	}
+	return p.options.RunProbes(ctx, probes, containers, expired)
+}
+
+// othersAreReady reports whether the running members pass their health checks, and answer at their ports. Names do not
+// count, since those of failed members cannot resolve.
+func (p *Plan) othersAreReady(ctx context.Context) bool {
+	running := p.move.membersWhere(p.runs)
+	if slices.ContainsFunc(running, func(m member) bool { return p.lastSeen[m.ID].State.Health.Status == "starting" }) {
+		return false
+	}
+	probes := slices.DeleteFunc(slices.Clone(p.move.Probes), func(probe compare.Probe) bool {
+		return probe.Name != "" || !slices.Contains(namesOf(running), probe.Replica)
+	})
+	_, err := p.runProbes(ctx, probes, false)
+	return err == nil
+}
+
+// startAgain starts failed members. It restarts those that run in their network namespaces, which are new afterwards.
+func (p *Plan) startAgain(ctx context.Context, runner steps.Runner, n network, failed []member) error {
+	owners := slices.Clone(failed)
+	restart := []string{"restart"}
+	for _, m := range p.toRestart() { // An owner comes before those that share its namespace.
+		isOwner := func(owner member) bool { return p.lastSeen[m.ID].SharesNetworkOf(p.lastSeen[owner.ID]) }
+		if p.runs(m) && slices.ContainsFunc(owners, isOwner) {
+			owners = append(owners, m)
+			restart = append(restart, m.Name)
+		}
+	}
+	if err := runner.Run(ctx, p.startSteps(n, failed)...); err != nil || len(restart) == 1 {
+		return err
+	}
+	_ = runner.Run(ctx, p.options.Docker.Step(restart...)) // The next round finds those that have failed.
+	return nil
+}
+
+func (p *Plan) failure(m member) error {
+	return fmt.Errorf("%s no longer runs (%s)", m.Name, whyDown(p.lastSeen[m.ID]))
+}
+
+// restartTries limits how often failed members are started again. The same members get one try before the wait has
+// expired, and one afterwards. Other members get theirs too, since a chain of dependencies recovers link by link.
+type restartTries struct {
+	tried   []string // the names of the members of each try since the wait began, or since it expired
+	limit   int      // how many tries there may be in that time
+	expired bool
+}
+
+func (r *restartTries) isNew(failed []member) bool {
+	return len(r.tried) < r.limit && !slices.Contains(r.tried, triedKey(failed))
+}
+
+func (r *restartTries) add(failed []member, expired bool) {
+	if expired {
+		r.expired, r.tried = true, nil
+	}
+	r.tried = append(r.tried, triedKey(failed))
+}
+
+func (r *restartTries) areExhausted(failed []member, expired bool) bool {
+	return r.expired && (expired || !r.isNew(failed))
+}
+
+func triedKey(members []member) string {
+	return strings.Join(slices.Sorted(slices.Values(namesOf(members))), " ")
+}
