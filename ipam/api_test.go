@@ -142,7 +142,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		"pool local 10.9.0.0/24 sub 10.8.0.0/25": "choose one that is",
 		"pool local 4 sub 10.9.0.0/25":           "add --subnet",
 		"pool local 224.0.0.0/24":                "choose another",
-		"pool local 10.9.0.0/24 parent=eth0": "valid are space, space.first, tenant, range, dhcp, server, quarantine, keep, " +
+		"pool local 10.9.0.0/24 colour=blue": "valid are space, space.first, tenant, range, dhcp, server, quarantine, keep, " +
 			"dhcp_fallback, dhcp_timeout, client_id, hostname, register_dns, vendor_class, reserve.NAME; options of the network itself are given with -o",
 		"pool local 10.9.0.0/24 dhpc=eth0":                             `did you mean "dhcp"?`,
 		"pool local 10.9.0.0/24 quarantine=1x":                         "write it as 90s, 5m, 24h or 30d",

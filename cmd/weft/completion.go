@@ -10,19 +10,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/listing"
+	"github.com/weftnet/weft/internal/optionplace"
 )
 
 // quickTimeout limits how long quickInventory waits for Docker.
 const quickTimeout = 2 * time.Second
-
-// settingKeys are the settings in plugin.json. The shell completes `sudo weft set` as a user who may not query Docker.
-var settingKeys = []string{
-	"ENCRYPT", "FORWARD_GUARD", "GOSSIP_PORT", "GRACE", "HISTORY", "HOST_FIREWALL", "INSTANCE", "JOIN", "LOG_FORMAT", "LOG_LEVEL",
-	"METRICS", "PEERS", "POOLS", "SCOPE", "SECRET", "STORE", "STORE_CA", "STORE_CERT", "STORE_KEY", "STORE_PASSWORD", "STORE_USER",
-	"UNDERLAY", settings.EngineSource,
-}
 
 // usageWord matches a placeholder or a literal in an argument of a usage line: TO in TO[:PORT], or on and off in on|off.
 var usageWord = regexp.MustCompile(`(?:^\[?|\|)([A-Z=]+|[a-z]+)`)
@@ -92,7 +85,7 @@ func (p program) complete(ctx context.Context, argument, typed string) (values [
 			if strings.Contains(typed, "=") {
 				return nil, cobra.ShellCompDirectiveDefault
 			}
-			for _, key := range settingKeys {
+			for _, key := range optionplace.Plugin.Names() { // The shell completes `sudo weft set` as a user who may not query Docker.
 				values = append(values, key+"=")
 			}
 			directive |= cobra.ShellCompDirectiveNoSpace

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/optionplace"
 )
 
 // completionOf returns what the shell gets for a line: the values, and cobra's directive. That is :0 for files, :16 for
@@ -84,7 +85,7 @@ func TestCompletionHasAllSettingsOfPlugin(t *testing.T) {
 	var plugin engine.Managed
 	plugin.Config = config
 	all, _, err := settings.Read(&plugin)
-	if err != nil || !slices.Equal(all.Names(), settingKeys) {
-		t.Errorf("settingKeys is %q, and plugin.json has %q (%v)", settingKeys, all.Names(), err)
+	if names := optionplace.Plugin.Names(); err != nil || !slices.Equal(all.Names(), names) {
+		t.Errorf("internal/optionplace has %q, and plugin.json has %q (%v)", names, all.Names(), err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/optionplace"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -26,7 +27,6 @@ var endpointKeys = []string{
 }
 
 // dhcpOptionNames are the endpoint options for the DHCP server. The IPAM parses their values.
-// addressOptions has them too, because they may be set for a network.
 var dhcpOptionNames = []string{"client_id", "hostname", "register_dns", "vendor_class"}
 
 // endpointOption is one name that users may write after --driver-opt.
@@ -110,7 +110,7 @@ func ParseEndpointOptions(mode string, raw map[string]any) (o EndpointOptions, e
 				Clip(fmt.Sprint(raw[key])))
 		}
 		if !strings.HasPrefix(key, engineKeys) {
-			return o, unknownEndpointOption(mode, key)
+			return o, unknownEndpointOption(mode, key, fmt.Sprint(raw[key]))
 		}
 		if near := plugin.Within(2, key, endpointKeys); near != "" {
 			return o, fmt.Errorf("endpoint option %q is not known; did you mean %q?", Clip(key), near)
@@ -132,7 +132,10 @@ func ParseEndpointOptions(mode string, raw map[string]any) (o EndpointOptions, e
 	return o, nil
 }
 
-func unknownEndpointOption(mode, key string) error {
+func unknownEndpointOption(mode, key, value string) error {
+	if advice := optionplace.Endpoint.Misplaced(key, value); advice != "" {
+		return fmt.Errorf("endpoint option %s %s", key, advice)
+	}
 	own := []string{}
 	for name, o := range endpointOptions {
 		if o.modes == nil || slices.Contains(o.modes, mode) {

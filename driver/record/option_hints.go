@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/optionplace"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -36,20 +37,9 @@ const noRatesHint = "needs mode bridge or overlay: with macvlan and ipvlan, only
 // lanHint begins the error for those who write the command's flag --lan as an option or a mode.
 const lanHint = "use `weft network create NAME --lan`, and in Compose `external: true`"
 
-// addressOptions are the IPAM options.
-var addressOptions = []string{
-	"dhcp", "space", "tenant", "range", "quarantine", "keep", "reserve", "client_id",
-	"vendor_class", "hostname", "register_dns", "dhcp_timeout", "dhcp_fallback",
-}
-
-// pluginSettings are settings of the plugin, not of a network.
-var pluginSettings = []string{"log_level", "pools", "scope", "peers", "secret", "underlay", "grace", "history", "gossip_port",
-	"store", "store_ca", "store_cert", "store_key", "store_user", "store_password"}
-
 // misplaced returns advice on where a key that is not a network option belongs, or "" if the key is unknown.
 func misplaced(key, value string) string {
 	name := strings.ReplaceAll(strings.ToLower(key), "-", "_")
-	word, _, _ := strings.Cut(name, ".") // an IPAM option may have a container's name after a dot
 	switch where := optionHints[name]; {
 	case name == "ip_range" && input.IsRange(value):
 		return fmt.Sprintf("option %s is not for the driver; use --ipam-driver weft:latest --ipam-opt range=%s", Clip(key), Clip(value))
@@ -57,19 +47,9 @@ func misplaced(key, value string) string {
 		return lanHint + ": lan is a flag of that command, not an option"
 	case where != "":
 		return fmt.Sprintf("option %s %s", Clip(key), where)
-	case slices.Contains(addressOptions, word):
-		one := ""
-		if name == "hostname" && value != "name" && value != "none" {
-			one = ".CONTAINER" // a host name applies to a single container
-		}
-		return fmt.Sprintf("option %s is an --ipam-opt; use --ipam-driver weft:latest --ipam-opt %s%s=%s "+
-			"(Compose: under ipam, driver: weft:latest and options)", Clip(key), Clip(key), one, Clip(value))
-	case slices.Contains(pluginSettings, name):
-		if name == "secret" || name == "store_password" || strings.Contains(value, "@") {
-			value = "VALUE" // Docker logs the error.
-		}
-		return fmt.Sprintf("option %s is a setting of the plugin; run: weft set %s=%s",
-			Clip(key), strings.ToUpper(name), Clip(value))
+	}
+	if advice := optionplace.Network.Misplaced(key, value); advice != "" {
+		return fmt.Sprintf("option %s %s", key, advice)
 	}
 	return ""
 }

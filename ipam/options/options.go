@@ -13,6 +13,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/optionplace"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/space"
@@ -78,7 +79,7 @@ func Parse(all map[string]string, prefix netip.Prefix) (Pool, error) {
 		default:
 			var known bool
 			if known, err = o.setDHCPOption(k, v); !known {
-				return o, unknownOption(k)
+				return o, unknownOption(k, v)
 			}
 		}
 		if err != nil {
@@ -113,7 +114,10 @@ func withCause(value string, err error) error { return cmp.Or(input.Typography(v
 // keys lists the option keys, except those that contain a name of the user's choice.
 var keys = append([]string{"space", First, Tenant, Ranges, "dhcp", "server", "quarantine", "keep", Fallback}, dhcpKeys...)
 
-func unknownOption(key string) error {
+func unknownOption(key, value string) error {
+	if advice := optionplace.IPAM.Misplaced(key, value); advice != "" {
+		return fmt.Errorf("ipam option %s %s", key, advice)
+	}
 	words := slices.Clone(keys)
 	valid := append(slices.Clone(words), Reserve+"NAME")
 	word, _, _ := strings.Cut(key, ".")

@@ -1,0 +1,124 @@
+// Package optionplace says where an option belongs that was given in the wrong place. The driver, the IPAM and the
+// command each parse only their own options, so the names of all are here.
+//
+// Entry point: [Place.Misplaced].
+package optionplace
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Place is where users write options.
+type Place int
+
+// A name that several places have is advised for the first.
+const (
+	Network  Place = iota // -o
+	IPAM                  // --ipam-opt
+	Endpoint              // --driver-opt
+	Plugin                // weft set
+)
+
+// names omits Docker's own options, which have the prefix dockerPrefix.
+var names = [...][]string{
+	Network: {
+		"allow", "antispoof", "bridge", "burst", "deny", "discovery", "discovery_lan", "discovery_types", "dns", "dscp",
+		"egress", "egress_allow", "egress_policy", "encrypted", "fastpath", "follow_router", "group", "host_access",
+		"host_address", "host_firewall", "ipv6_subnet", "ipvlan_flag", "ipvlan_mode", "macvlan_mode", "masquerade_bridges",
+		"mode", "mtu", "names", "parent", "policy", "port", "priority", "probe", "publish", "rate_in", "rate_out", "reply",
+		"route_table", "route_when", "routes", "trunks", "vlan", "vni",
+	},
+	IPAM: {
+		"client_id", "dhcp", "dhcp_fallback", "dhcp_timeout", "hostname", "keep", "quarantine", "range", "register_dns",
+		"reserve", "server", "space", "tenant", "vendor_class",
+	},
+	Endpoint: {
+		"affinity", "allowed_addresses", "antispoof", "burst", "client_id", "dscp", "group", "hostname", "ip", "mac",
+		"priority", "rate_in", "rate_out", "register_dns", "vendor_class", "vip", "vlan",
+	},
+	Plugin: {
+		"ENCRYPT", "FORWARD_GUARD", "GOSSIP_PORT", "GRACE", "HISTORY", "HOST_FIREWALL", "INSTANCE", "JOIN", "LOG_FORMAT",
+		"LOG_LEVEL", "METRICS", "PEERS", "POOLS", "SCOPE", "SECRET", "STORE", "STORE_CA", "STORE_CERT", "STORE_KEY",
+		"STORE_PASSWORD", "STORE_USER", "UNDERLAY", "engine.source",
+	},
+}
+
+const dockerPrefix = "com.docker.network."
+
+// Names returns the sorted names of a place, without Docker's own.
+func (p Place) Names() []string { return slices.Clone(names[p]) }
+
+// Find returns a key as this place spells it, or "" if the place does not have it.
+func (p Place) Find(key string) string {
+	if lower := strings.ToLower(key); strings.HasPrefix(lower, dockerPrefix) {
+		forEndpoint := strings.HasPrefix(lower, dockerPrefix+"endpoint.")
+		if p == Endpoint && forEndpoint || p == Network && !forEndpoint {
+			return lower
+		}
+		return ""
+	}
+	word := key
+	if p == IPAM { // A container's name, or an option of the address server, may follow a dot.
+		word, _, _ = strings.Cut(key, ".")
+	}
+	for _, name := range names[p] {
+		if strings.EqualFold(name, strings.ReplaceAll(word, "-", "_")) {
+			return name + key[len(word):]
+		}
+	}
+	return ""
+}
+
+// Misplaced returns the rest of a sentence that begins with a key, and says where the key belongs. It returns "" if
+// the key belongs to this place or to none.
+func (p Place) Misplaced(key, value string) string {
+	if p.Find(key) != "" || !plainWord.MatchString(key) {
+		return ""
+	}
+	for other := range Plugin + 1 {
+		if name := other.Find(key); name != "" {
+			return other.advice(name, shownValue(name, value))
+		}
+	}
+	return ""
+}
+
+func (p Place) advice(name, value string) string {
+	switch p {
+	case Network:
+		return fmt.Sprintf("is an option of the network; use -o %s=%s (Compose: under the network, driver_opts)", name, value)
+	case IPAM:
+		if name == "hostname" && value != "name" && value != "none" {
+			name += ".CONTAINER" // A host name applies to a single container.
+		}
+		return fmt.Sprintf("is an --ipam-opt; use --ipam-driver weft:latest --ipam-opt %s=%s "+
+			"(Compose: under ipam, driver: weft:latest and options)", name, value)
+	case Endpoint:
+		return fmt.Sprintf("is an option of one container; %suse --network name=NETWORK,driver-opt=%s=%s "+
+			"(Compose: under the service's network, driver_opts)", likelierAdvice[name], name, value)
+	default:
+		return fmt.Sprintf("is a setting of the plugin; %srun: weft set %s=%s "+
+			"(for the systemd service: edit /etc/default/weft)", likelierAdvice[name], name, value)
+	}
+}
+
+// likelierAdvice comes first for the names with which people usually mean something else.
+var likelierAdvice = map[string]string{
+	"ENCRYPT": "to encrypt one overlay network, use -o encrypted=true; for all new ones, ",
+	"ip":      "give the container --ip (Compose: ipv4_address), or for a swarm's service, ",
+	"mac":     "give the container --mac-address (Compose: mac_address), or for a swarm's service, ",
+}
+
+// plainWord matches what needs no quotes in a shell, and cannot be a token or a URL with a password.
+var plainWord = regexp.MustCompile(`^[\w.,:/+-]{0,80}$`)
+
+// shownValue returns a placeholder for a value that cannot be pasted or may be secret. Docker logs the error.
+func shownValue(name, value string) string {
+	if name == "SECRET" || name == "JOIN" || name == "STORE_PASSWORD" || !plainWord.MatchString(value) {
+		return "VALUE"
+	}
+	return value
+}
