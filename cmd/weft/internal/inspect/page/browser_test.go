@@ -75,7 +75,7 @@ func (b *browser) has(selector string, want ...string) {
 func TestPageWorksInChromium(t *testing.T) {
 	b := browse(t)
 	for name, use := range map[string]func(*browser){
-		"use": use, "markup": useMarkup, "token": useToken, "big": useBig, "sizes": useSizes, "search": useSearch,
+		"use": use, "markup": useMarkup, "token": useToken, "big": useBig, "sizes": useSizes, "search": useSearch, "lan": useLAN,
 	} {
 		t.Run(name, func(t *testing.T) {
 			b.t, b.consoleErrors = t, nil

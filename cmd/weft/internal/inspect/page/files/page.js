@@ -59,11 +59,18 @@ function keep(answer, last) {
   for (const key of ['network', 'host']) {
     for (const [id, list] of Map.groupBy(own, e => e[key])) m.rates.set(id, sum(list.map(e => m.rates.get(e.id))));
   }
+  m.unmeasured = unmeasured(m);
   moments.push(m);
   if (moments.length > most) {
     moments.shift();
     if (shown >= 0) shown = Math.max(0, shown - 1);
   }
+}
+
+// unmeasured returns the IDs of the endpoints whose counters are inside their containers, with their networks and host.
+function unmeasured({picture, rates}) {
+  const lans = new Set(picture.networks.filter(n => ['macvlan', 'ipvlan'].includes(n.mode)).map(n => n.id));
+  return new Set(picture.endpoints.filter(e => lans.has(e.network) && !rates.has(e.id)).flatMap(e => [e.id, e.network, e.host]));
 }
 
 function say(text) {
@@ -81,7 +88,7 @@ function draw() {
   $('summary').textContent = [
     picture.phase !== 'serving' && picture.phase, count(picture.hosts.length, 'host'), count(picture.networks.length, 'network'),
     count(picture.endpoints.length, 'endpoint'), picture.leftOut && `${picture.leftOut} not shown`,
-    total && bits(total.received + total.sent),
+    total && bits(total.received + total.sent), m.unmeasured.has('here') && 'LAN traffic not measured',
   ].filter(Boolean).join(' · ');
   $('matches').textContent = found ? found.hits : '';
   describe(m);

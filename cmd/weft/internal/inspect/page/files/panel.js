@@ -66,7 +66,8 @@ const link = (item, {select}) => node('button', {type: 'button', class: 'link', 
 
 function traffic(moment, item) {
   const r = moment.rates.get(item.id);
-  if (!r) return item.network && item.host !== 'here' ? [node('p', {class: 'kind', text: 'Its own host counts its traffic.'})] : [];
+  const unmeasured = moment.unmeasured.has(item.id) && node('p', {class: 'kind', text: 'The traffic of containers on the LAN is not measured.'});
+  if (!r) return item.network && item.host !== 'here' ? [node('p', {class: 'kind', text: 'Its own host counts its traffic.'})] : [unmeasured];
   const out = [node('h3', {text: 'Traffic'}), node('dl', {}, ['received', 'sent'].flatMap(k => [node('dt', {text: k}), node('dd', {text: bits(r[k])})]))];
   if (r.dropped > 0) {
     const reason = item.why?.[0] ?? 'The counters do not say why; the command below follows a packet.';
@@ -74,7 +75,7 @@ function traffic(moment, item) {
   } else if (r.lost > 0) {
     out.push(node('p', {class: 'kind', text: `No drops now, ${r.lost} packets in all.`}));
   }
-  return out;
+  return [...out, unmeasured];
 }
 
 function tunnel(moment, item) {
