@@ -5,22 +5,30 @@ import (
 	"strings"
 )
 
+// WeftCommands lists the commands of weft. A test compares it with the command line.
+var WeftCommands = []string{
+	"address forget", "address history", "address pin", "address release", "address rename", "address reserve",
+	"address static", "address takeover",
+	"cluster forget", "cluster join", "cluster leave", "cluster new-id", "cluster ps", "cluster token",
+	"network antispoof", "network create", "network follow-router", "network forget", "network restore", "network update",
+	"policy set", "policy show", "policy test",
+	"secret add", "secret prune", "secret remove", "secret use",
+	"completion", "dns", "doctor", "drain", "explain", "expose", "help", "identity", "install", "logs", "migrate", "ping",
+	"ps", "publish", "serve", "set", "status", "support", "test", "uninstall", "unpublish", "upgrade", "version",
+}
+
 // commandStarts has a pattern for the first words of each command that advice may have. Programs whose names are also
 // words of a sentence, such as weft and ufw, are followed by their subcommands.
 var commandStarts = []string{
-	`weft (?:doctor|explain|logs|ping|ps|status|support|test|dns|drain|expose|identity|install|migrate|publish|set)\b`,
-	`weft (?:uninstall|unpublish|upgrade|completion|help|serve|version)\b`,
-	`weft network (?:antispoof|create|follow-router|forget|restore|update)\b`,
-	`weft address (?:forget|history|pin|release|rename|reserve|static|takeover)\b`,
-	`weft cluster (?:forget|join|leave|new-id|ps|token)\b`,
-	`weft policy (?:set|show|test)\b`,
-	`weft secret (?:add|prune|remove|use)\b`,
+	`weft (?:` + strings.Join(WeftCommands, "|") + `)\b`,
 	`(?:sudo|docker|docker-compose|systemctl|timedatectl|modprobe|ethtool|tailscale) [a-z-]`,
-	`(?:cd|mv|rm) ['/-]`,
+	`(?:cd|mv|rm|mkdir|printf|sed|nsenter) ['/-]`,
+	`ssh \S+@`,
+	`(?:networkctl reload|ovs-vsctl (?:show|-)|bridge fdb show)`,
 	`ip (?:-\w+ )*(?:address|addr|link|route|rule|neigh|monitor)\b`,
 	`(?:sysctl|ip6?tables(?:-legacy|-nft)?|firewall-cmd|ss) -`,
 	`nft (?:add|insert|delete|flush|list|monitor|'|-)`,
-	`ufw (?:allow|deny|default|route|reload)\b`,
+	`ufw (?:allow|deny|default|route|reload|status)\b`,
 }
 
 var commandStart = regexp.MustCompile("(?:^|[\\s(`])(" + strings.Join(commandStarts, "|") + ")")

@@ -15,6 +15,7 @@ func TestCommandsEndWithTheirClause(t *testing.T) {
 		"run `weft policy set` again":                                   {"weft policy set"},
 		"type: weft network update shop -o 'allow=a, b; c'. Then wait.": {"weft network update shop -o 'allow=a, b; c'"},
 		`cd '/srv/Ann'\''s, too' && weft migrate`:                       {`cd '/srv/Ann'\''s, too' && weft migrate`},
+		`printf '%s\n' 'allow a, b -> c' | weft policy set shop -`:      {`printf '%s\n' 'allow a, b -> c' | weft policy set shop -`},
 		"docker start a\ndocker start b":                                {"docker start a", "docker start b"},
 		"no weft network has ufw rules, and weft sets none":             nil,
 	} {

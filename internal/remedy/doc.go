@@ -1,4 +1,5 @@
-// Package remedy words the advice to start or restart containers, and to change a network.
+// Package remedy words the advice to start or restart containers, and to change a network. It also finds the
+// commands in advice.
 //
 // Docker's own commands are not safe for every container. A swarm replaces a task that stops, so docker restart and
 // docker start leave two containers for one replica. A container with --rm is deleted if its start fails.
