@@ -66,7 +66,7 @@ func (u advisee) reachesAddedAddresses() {
 
 // answers runs weft migrate at a terminal, and gives the same answer to both questions.
 func (u advisee) answers(answer, flags string) string {
-	out, _ := u.shell(fmt.Sprintf(`(echo %[1]s; echo %[1]s) | script -qec "$0 migrate %s" /dev/null`, answer, flags))
+	out, _ := u.shell(fmt.Sprintf(`(echo %[1]s; echo %[1]s) | script -qec "stty cols 10000; $0 migrate %s" /dev/null`, answer, flags))
 	return strings.ReplaceAll(out, "\r", "")
 }
 

@@ -84,7 +84,7 @@ func (u *siteUser) runs(script string) string {
 // pastes types a command at a terminal, and agrees if it asks. The command must succeed.
 func (u *siteUser) pastes(command string) string {
 	u.t.Helper()
-	out, err := u.project().try("sh", "-c", `echo y | SHELL=/bin/sh script -qec "$0" /dev/null`, command)
+	out, err := u.project().try("sh", "-c", `echo y | SHELL=/bin/sh script -qec "stty cols 10000; $0" /dev/null`, command)
 	if err != nil {
 		u.t.Fatalf("%s: %v\n%s", command, err, out)
 	}

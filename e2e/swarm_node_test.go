@@ -63,7 +63,7 @@ func (s manualSwarm) installFromBundle(t *testing.T) {
 	t.Helper()
 	h := installHost{s.leader}
 	install := h.busEnv() + " " + filepath.Join(harness.Suite.Bundle, "weft") + " install --swarm"
-	atTerminal := "script -qec '" + install + "' /dev/null"
+	atTerminal := "script -qec 'stty cols 10000; " + install + "' /dev/null"
 	for _, c := range []struct {
 		script        string
 		asks, granted bool

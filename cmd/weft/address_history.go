@@ -60,7 +60,7 @@ func (p program) history(ctx context.Context, find func() (string, error), words
 		_, err := fmt.Fprintln(p.out, answer)
 		return err
 	}
-	return terminal.Table(terminal.Writer{Writer: p.out}, historyRows(list, now.Location()))
+	return p.printTable(historyRows(list, now.Location()))
 }
 
 // tenuresInSpace filters the plugin's response by space. The command does this, so that it works with every plugin.

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/terminal"
@@ -28,7 +27,7 @@ row for each address. Other hosts send names only on networks with dns=true.`,
 			return err
 		}
 		rows, unnamed := clusterRows(onlyOverlays(networks))
-		if _, err := fmt.Fprint(p.out, layout.Table(rows, layout.Width(p.out))); err != nil {
+		if err := p.printTable(rows); err != nil {
 			return err
 		}
 		for _, network := range unnamed {

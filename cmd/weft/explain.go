@@ -57,7 +57,7 @@ The exit code is 0 if the probe is answered and the name resolves, 1 if not, and
 		case *asJSON:
 			err = p.printDocument(a, false)
 		case *minimal:
-			_, err = fmt.Fprintln(terminal.Writer{Writer: p.out}, a.Minimal())
+			_, err = fmt.Fprintln(terminal.Writer{Writer: p.dataOut()}, a.Minimal())
 		default:
 			err = a.Print(terminal.Writer{Writer: p.adviceOut()}, *detail)
 		}

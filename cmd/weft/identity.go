@@ -56,7 +56,7 @@ func (p program) printIdentity(ctx context.Context, find func() (string, error),
 		return err
 	}
 	if asJSON {
-		out := json.NewEncoder(p.out)
+		out := json.NewEncoder(p.dataOut())
 		out.SetIndent("", "  ")
 		return out.Encode(identity)
 	}

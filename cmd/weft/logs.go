@@ -46,7 +46,7 @@ func (p program) showLogs(ctx context.Context, socket string, most int, follow b
 		default:
 			last.Started, q.After = a.Started, a.Newest
 			for _, l := range a.Lines {
-				if _, err := fmt.Fprintf(p.out, "%s %s\n", l.Time.Local().Format(timeLayout), terminal.Printable(l.Text)); err != nil {
+				if _, err := fmt.Fprintf(p.dataOut(), "%s %s\n", l.Time.Local().Format(timeLayout), terminal.Printable(l.Text)); err != nil {
 					return err
 				}
 			}

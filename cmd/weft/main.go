@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/engine"
@@ -73,7 +74,7 @@ func runProcess(p program) {
 // program is the environment of a command.
 type program struct {
 	in        io.Reader
-	out, err  io.Writer
+	out, err  io.Writer // On a terminal, out and err wrap long lines: see dataOut.
 	env       func(string) string
 	root      string           // root is "/", or a test's directory: see hostPath.
 	manualDir string           // manualDir has docs/ and examples/. It is "" if this host lacks them.
@@ -112,6 +113,7 @@ func (p program) dockerClient() (docker.Client, error) {
 
 // run runs a command and returns its exit code: 1 if it failed or found a problem, 2 for wrong arguments.
 func run(ctx context.Context, args []string, p program) int {
+	p.out, p.err = layout.Wrapping(p.out), layout.Wrapping(p.err)
 	root, started := p.commands(), false //nolint:contextcheck // Subcommands get the context from the root command.
 	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
 		started = true
@@ -119,7 +121,7 @@ func run(ctx context.Context, args []string, p program) int {
 	}
 	root.SetArgs(normalizeFlags(root, args))
 	root.SetIn(p.in)
-	root.SetOut(p.out)
+	root.SetOut(p.dataOut()) // Cobra prints the scripts for completion there too.
 	root.SetErr(p.err)
 	if len(args) == 0 {
 		root.SetArgs([]string{"help"})
@@ -165,6 +167,7 @@ hosts, and replaces Docker's bridge networks. This command manages the plugin on
 needs root. It exits with 1 if it failed or found a problem, and with 2 if its arguments are wrong.` + p.manualHelp(),
 		SilenceErrors: true, SilenceUsage: true,
 	}
+	wrapHelp(root)
 	addVersionFlag(root)
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	root.AddGroup(
@@ -254,11 +257,11 @@ func (p program) version() *cobra.Command {
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(*cobra.Command, []string) error {
 		if *asJSON {
-			return json.NewEncoder(p.out).Encode(struct{ Version, Commit, Go, Platform string }{
+			return json.NewEncoder(p.dataOut()).Encode(struct{ Version, Commit, Go, Platform string }{
 				version, commit, runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH,
 			})
 		}
-		_, err := fmt.Fprintln(p.out, versionLine())
+		_, err := fmt.Fprintln(p.dataOut(), versionLine())
 		return err
 	}
 	return c

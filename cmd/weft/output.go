@@ -1,18 +1,44 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/spf13/cobra"
 	"sigs.k8s.io/yaml"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
+	"github.com/weftnet/weft/internal/terminal"
 )
 
+// dataOut returns the standard output for what no terminal may wrap: JSON, logs, and text with its own layout.
+func (p program) dataOut() io.Writer { return layout.Verbatim(p.out) }
+
+// wrapHelp makes the help of all commands fit a terminal.
+func wrapHelp(root *cobra.Command) {
+	help := root.HelpFunc()
+	root.SetHelpFunc(func(c *cobra.Command, args []string) {
+		out := c.OutOrStdout()
+		c.Long = layout.Refill(cmp.Or(c.Long, c.Short), layout.Width(out))
+		c.SetOut(layout.Wrapping(out))
+		help(c, args)
+	})
+}
+
+// printTable prints rows in columns that fit a terminal.
+func (p program) printTable(rows [][]string) error {
+	_, err := io.WriteString(p.dataOut(), terminal.Printable(layout.Table(rows, layout.Width(p.out))))
+	return err
+}
+
 // onTerminal reports whether the output is a terminal.
-func (p program) onTerminal() bool { return isTerminal(p.out) }
+func (p program) onTerminal() bool { return isTerminal(p.dataOut()) }
 
 // isTerminal reports whether a standard stream is a terminal.
 func isTerminal(stream any) bool {
@@ -44,7 +70,7 @@ func (p program) printDocument(v any, asYAML bool) error {
 			return err
 		}
 	}
-	_, err = p.out.Write(b)
+	_, err = p.dataOut().Write(b)
 	return err
 }
 

@@ -64,7 +64,7 @@ Before Docker 29, a note on standard error names the containers that can lose th
 		if *asJSON {
 			err = p.printDocument(list, false)
 		} else {
-			err = ps.Print(p.out, list, width)
+			err = ps.Print(p.dataOut(), list, width)
 			p.notePins(c.Context(), client, plugins.Networks)
 		}
 		switch {
@@ -93,9 +93,6 @@ func (p program) notePins(ctx context.Context, client docker.Client, networks []
 		return
 	}
 	note := "note: before Docker 29, LAN addresses can change at a restart; to keep them, type: "
-	if width := layout.Width(p.err); width > 0 {
-		note = layout.Wrap(note, width) + "\n    " // The command stays one line, so that it can be pasted.
-	}
 	_, _ = fmt.Fprintf(p.err, "%s%sweft address pin %s\n", note, p.sudo(), strings.Join(names, " "))
 }
 

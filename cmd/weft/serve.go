@@ -4,13 +4,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 )
 
 // serve implements `weft serve`.
 func (p program) serve() *cobra.Command {
 	process := daemon.Process{
 		Version: version, Commit: commit, Root: p.root, Env: p.env,
-		Out: p.out, Err: p.err, Exit: p.exit, DropPrivileges: p.drop,
+		Out: p.dataOut(), Err: layout.Verbatim(p.err), Exit: p.exit, DropPrivileges: p.drop,
 	}
 	c := &cobra.Command{Use: "serve", Short: "Run the plugin", Args: argCount(0, 0)}
 	settings := daemon.NewSettings(process, c.Flags())

@@ -146,7 +146,7 @@ func (p program) listSettings(plugin *engine.Managed) error {
 
 func (p program) printSettings(lines []string) error {
 	for _, line := range lines {
-		stream := p.out
+		stream := p.dataOut()
 		if strings.HasPrefix(line, "#") {
 			stream = p.err
 		}

@@ -64,12 +64,8 @@ func (p program) status() *cobra.Command {
 			}
 			p.clear()
 			if err = p.showStatus(c.Context(), sockets, v); err != nil && c.Context().Err() == nil {
-				_, _ = fmt.Fprintf(p.out, "\n%s\n", p.wrapped(err.Error(), layout.Width(p.out)))
+				_, _ = fmt.Fprintf(p.adviceOut(), "\n%s\n", terminal.Printable(err.Error()))
 			}
-		}
-		if width := layout.Width(p.err); err != nil && width > 0 {
-			_, _ = fmt.Fprintln(p.err, p.wrapped("weft: "+p.withNames(c.Context(), err.Error()), width))
-			return errReported
 		}
 		return err
 	}
@@ -135,7 +131,7 @@ func (p program) printUnfinishedMoves(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second) // The directories are also found while Docker hangs.
 	defer cancel()
 	for _, finding := range doctor.UnfinishedMoves(p.dataRoots(ctx)) {
-		_, _ = fmt.Fprintf(p.out, "%s\n\n", p.wrapped(finding.String(), layout.Width(p.out)))
+		_, _ = fmt.Fprintf(p.adviceOut(), "%s\n\n", terminal.Printable(finding.String()))
 	}
 }
 
@@ -145,14 +141,10 @@ func (p program) printStatus(h hoststatus.Host, form hoststatus.Form) error {
 		form.Width = layout.Width(p.out)
 	}
 	var text strings.Builder
-	_ = h.Print(&text, form) // writing to a memory buffer cannot fail
-	_, err := fmt.Fprint(p.out, p.wrapped(text.String(), form.Width))
+	_ = h.Print(&text, form)                    // writing to a memory buffer cannot fail
+	withPaths := p.withPagePaths(text.String()) // The paths lengthen the lines, so they come before wrapping.
+	_, err := fmt.Fprint(p.dataOut(), layout.Wrap(terminal.Printable(withPaths), form.Width))
 	return err
-}
-
-// wrapped prepares text for a terminal. The paths of the manual come first, because they lengthen its lines.
-func (p program) wrapped(text string, width int) string {
-	return layout.Wrap(terminal.Printable(p.withPagePaths(text)), width)
 }
 
 // filtersByName reports whether a filter selects a network or a container by something other than a hexadecimal ID.

@@ -12,7 +12,6 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/selftest"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
-	"github.com/weftnet/weft/internal/terminal"
 )
 
 // test implements `weft test`.
@@ -60,7 +59,7 @@ The exit code is 0 if everything answers, 1 if not, and 2 if the arguments are w
 				rows = append(rows, append([]string{titles[i]}, r...))
 			}
 		}
-		if err := terminal.Table(terminal.Writer{Writer: p.out}, rows); err != nil {
+		if err := p.printTable(rows); err != nil {
 			return err
 		}
 		if !ok {

@@ -84,11 +84,11 @@ func TestWrapNeverBreaksCommand(t *testing.T) {
 	} {
 		for width := 1; width < 120; width++ {
 			text := Wrap("  do: weft cannot mend the host's settings unless you type "+command+", and wait", width)
-			if !strings.Contains(text, command) {
+			if !strings.Contains(text, strings.Trim(command, "`")) {
 				t.Fatalf("%d columns: the command is broken:\n%s", width, text)
 			}
 			for line := range strings.SplitSeq(text, "\n") {
-				if words := strings.Trim(line, " ,"); len(line) > width && words != command && strings.Contains(words, " ") {
+				if words := strings.Trim(line, " ,"); len(line) > width && !strings.Contains(command, words) && strings.Contains(words, " ") {
 					t.Fatalf("%d columns: %q is too long", width, line)
 				}
 			}

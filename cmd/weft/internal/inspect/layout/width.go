@@ -1,7 +1,7 @@
 // Package layout fits tables and text into the width of a terminal. It never cuts a word, so names, addresses and
 // ports stay whole.
 //
-// Entry points: [Width], [Table], [Wrap].
+// Entry points: [Width], [Table], [Wrap], [Wrapping].
 package layout
 
 import (
@@ -17,7 +17,7 @@ const defaultWidth = 80
 
 // Width returns the number of columns of a terminal, or 0 if w is not one.
 func Width(w io.Writer) int {
-	f, ok := w.(*os.File)
+	f, ok := Verbatim(w).(*os.File)
 	if !ok {
 		return 0
 	}
