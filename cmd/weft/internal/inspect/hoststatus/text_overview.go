@@ -3,6 +3,7 @@ package hoststatus
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -24,9 +25,8 @@ func (d Host) overview(form Form) string {
 	}
 	b.WriteString(d.headline() + d.keyPending())
 	peers := slices.DeleteFunc(d.peers(true), func(row []string) bool { return len(row) == 1 }) // The notes are among the problems.
-	for _, table := range [][][]string{d.networkSummary(), d.containerSummary(form.Containers), peers} {
+	for _, table := range [][][]string{sortRows(d.networkSummary()), d.containerSummary(form.Containers), sortRows(peers)} {
 		if len(table) > 1 {
-			slices.SortFunc(table[1:], slices.Compare)
 			b.WriteString("\n" + layout.Table(table, form.Width, "NETWORKS", "TUNNEL", "ENCRYPTED"))
 		}
 	}
@@ -42,6 +42,14 @@ func (d Host) overview(form Form) string {
 	}
 	b.WriteString("Details: weft status networks, endpoints, pools or peers; all with -o wide\n")
 	return b.String()
+}
+
+// sortRows sorts the rows below the headings, and returns the table.
+func sortRows(table [][]string) [][]string {
+	if len(table) > 1 {
+		slices.SortFunc(table[1:], slices.Compare)
+	}
+	return table
 }
 
 // problems lists the findings, then the problems that have no code. Consecutive findings with the same remedy share it.
@@ -92,7 +100,7 @@ func (d Host) networkSummary() [][]string {
 	return table
 }
 
-// containerSummary merges the endpoints of each container into one row. An endpoint's ID stands for an unknown name.
+// containerSummary lists the containers by name. An endpoint's ID stands for an unknown name.
 func (d Host) containerSummary(docker []listing.Summary) [][]string {
 	holders, titles, leaseEnds := d.Holders(), d.networkTitles(), d.leaseEnds()
 	containers := map[string][]status.Endpoint{}
@@ -104,29 +112,61 @@ func (d Host) containerSummary(docker []listing.Summary) [][]string {
 		containers[name] = append(containers[name], e)
 	}
 	table := [][]string{{"CONTAINER", "NETWORKS", "ADDRESSES", "LEASE", "PORTS"}}
-	for name, endpoints := range containers {
+	for _, name := range slices.Sorted(maps.Keys(containers)) {
+		endpoints := containers[name]
 		slices.SortFunc(endpoints, func(a, b status.Endpoint) int { return cmp.Compare(titles[a.Network], titles[b.Network]) })
-		var networks, addrs, leases []string
+		var addrs []addressCells
 		var ports []status.Port
 		for _, e := range endpoints {
-			networks = append(networks, titles[e.Network])
+			addrs = append(addrs, endpointCells(e, titles[e.Network], holders.tenants[e.Network], leaseEnds)...)
 			ports = append(ports, e.Ports...)
-			for _, a := range e.Addrs {
-				if !slaac.IsPlaceholder(a.Addr()) {
-					addrs = append(addrs, a.Addr().String())
-				}
-				if end, ok := leaseEnds[TenantAddr{holders.tenants[e.Network], a.Addr()}]; ok {
-					leases = append(leases, end)
-				}
-			}
 		}
 		published := ps.Ports(ports, dockerPorts(docker, endpoints[0].ID))
-		table = append(table, []string{name, layout.List(networks), layout.List(addrs), layout.List(leases), ps.CompactPorts(published)})
+		table = append(table, containerRows(name, addrs, ps.CompactPorts(published))...)
 	}
 	if len(leaseEnds) == 0 {
 		return layout.Without(table, "LEASE")
 	}
 	return table
+}
+
+// addressCells describes one address of a container. Only an endpoint's first address has the network.
+type addressCells struct{ network, address, lease string }
+
+// endpointCells describes the addresses of an endpoint. One without any still has its network.
+func endpointCells(e status.Endpoint, network, tenant string, leaseEnds map[TenantAddr]string) (list []addressCells) {
+	for _, a := range e.Addrs {
+		if !slaac.IsPlaceholder(a.Addr()) {
+			list = append(list, addressCells{address: a.Addr().String(), lease: leaseEnds[TenantAddr{tenant, a.Addr()}]})
+		}
+	}
+	if len(list) == 0 {
+		list = []addressCells{{}}
+	}
+	list[0].network = network
+	return list
+}
+
+// containerRows returns one row for a container without a lease. Otherwise each address has a row, so that a lease
+// stands beside its address.
+func containerRows(name string, addrs []addressCells, ports string) (rows [][]string) {
+	if slices.ContainsFunc(addrs, func(a addressCells) bool { return a.lease != "" }) {
+		for _, a := range addrs {
+			rows = append(rows, []string{name, a.network, terminal.OrDash(a.address), terminal.OrDash(a.lease), ports})
+			name, ports = "", ""
+		}
+		return rows
+	}
+	var networks, addresses []string
+	for _, a := range addrs {
+		if a.network != "" {
+			networks = append(networks, a.network)
+		}
+		if a.address != "" {
+			addresses = append(addresses, a.address)
+		}
+	}
+	return [][]string{{name, layout.List(networks), layout.List(addresses), "-", ports}}
 }
 
 // dockerPorts returns the ports that Docker publishes for the container of an endpoint.
