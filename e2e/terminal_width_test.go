@@ -7,8 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 func TestPsAndStatusOfBusyHostFitTerminal(t *testing.T) {
@@ -49,6 +51,29 @@ func TestPsAndStatusOfBusyHostFitTerminal(t *testing.T) {
 				if !slices.Contains(words, word) {
 					t.Errorf("%s is missing or cut", word)
 				}
+			}
+		}
+	}
+	wantProseFitsTerminal(t, e)
+}
+
+// wantProseFitsTerminal types commands whose output has long lines. Only a command for pasting may be too wide.
+func wantProseFitsTerminal(t *testing.T, e *harness.Engine) {
+	t.Helper()
+	for _, command := range []string{
+		"doctor", "explain shop-redis-1 lan-app-1:81 --detail", "explain immich-app-1 shop-db-1:80 --detail",
+		"network update shop_default -o dns=true --dry-run", "network create other -o metrics=:9793",
+	} {
+		// The exit code only tells whether the command has found a problem.
+		out, _ := e.AsUser("script", "-qec", "stty cols 60; "+harness.Suite.Weft+" "+command, "/dev/null")
+		t.Logf("weft %s:\n%s", command, out)
+		if !strings.Contains(out, "\r\n    ") {
+			t.Errorf("weft %s: no line is continued", command)
+		}
+		for line := range strings.SplitSeq(out, "\r\n") {
+			isCommand := strings.HasPrefix(line, "+ ") || slices.Contains(remedy.Commands(line), strings.TrimSpace(line))
+			if utf8.RuneCountInString(line) > 60 && !isCommand {
+				t.Errorf("weft %s: too long: %s", command, line)
 			}
 		}
 	}

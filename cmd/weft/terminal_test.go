@@ -23,8 +23,8 @@ import (
 	"github.com/weftnet/weft/ipam/report"
 )
 
-// runOnTerminal runs a command with both outputs on a pseudoterminal.
-func runOnTerminal(t *testing.T, p program, width int, args ...string) (code int, out string) {
+// openTerminal returns the two ends of a pseudoterminal. The caller closes tty.
+func openTerminal(t *testing.T, width int) (master, tty *os.File) {
 	t.Helper()
 	check := func(err error) {
 		if err != nil {
@@ -33,14 +33,21 @@ func runOnTerminal(t *testing.T, p program, width int, args ...string) (code int
 	}
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	check(err)
-	defer func() { _ = master.Close() }()
+	t.Cleanup(func() { _ = master.Close() })
 	fd := int(master.Fd())
 	check(unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0))
 	check(unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Col: uint16(width)}))
 	number, err := unix.IoctlGetUint32(fd, unix.TIOCGPTN)
 	check(err)
-	tty, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	tty, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
 	check(err)
+	return master, tty
+}
+
+// runOnTerminal runs a command with both outputs on a pseudoterminal.
+func runOnTerminal(t *testing.T, p program, width int, args ...string) (code int, out string) {
+	t.Helper()
+	master, tty := openTerminal(t, width)
 	screen := make(chan []byte, 1)
 	go func() {
 		text, _ := io.ReadAll(master) // Closing tty ends the read with EIO.
@@ -48,7 +55,9 @@ func runOnTerminal(t *testing.T, p program, width int, args ...string) (code int
 	}()
 	p.out, p.err = tty, tty
 	code = run(t.Context(), args, p)
-	check(tty.Close())
+	if err := tty.Close(); err != nil {
+		t.Fatal(err)
+	}
 	return code, strings.ReplaceAll(string(<-screen), "\r\n", "\n")
 }
 

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"bufio"
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -8,7 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 	"github.com/weftnet/weft/internal/remedy"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // allCommands returns a command and those below it.
@@ -20,8 +26,7 @@ func allCommands(c *cobra.Command) []*cobra.Command {
 	return list
 }
 
-// wantWrapped checks that a terminal of 80 columns shows the words and the commands that a pipe gets, and that only a
-// command on a line of its own is wider.
+// wantWrapped checks that a terminal of 80 columns has room for the words that a pipe gets.
 func wantWrapped(t *testing.T, p program, args ...string) (piped string) {
 	t.Helper()
 	var pipe strings.Builder
@@ -35,17 +40,24 @@ func wantWrapped(t *testing.T, p program, args ...string) (piped string) {
 	if code != wantCode || !slices.Equal(words(screen), words(pipe.String())) {
 		t.Errorf("weft %s: exit %d, but a pipe gets exit %d and:\n%s", args, code, wantCode, &pipe)
 	}
-	for _, command := range remedy.Commands(pipe.String()) {
+	wantFit(t, pipe.String(), screen)
+	return pipe.String()
+}
+
+// wantFit checks that a screen has the commands of a text whole, and that only a line with nothing but a command is
+// wider than 80 columns.
+func wantFit(t *testing.T, text, screen string) {
+	t.Helper()
+	for _, command := range remedy.Commands(text) {
 		if !strings.Contains(screen, command) {
-			t.Errorf("weft %s: the command is broken: %s", args, command)
+			t.Errorf("the command is broken: %s", command)
 		}
 	}
 	for line := range strings.SplitSeq(screen, "\n") {
 		if utf8.RuneCountInString(line) > 80 && !slices.Contains(remedy.Commands(line), strings.TrimSpace(line)) {
-			t.Errorf("weft %s: too long: %s", args, line)
+			t.Errorf("too long: %s", line)
 		}
 	}
-	return pipe.String()
 }
 
 func TestHelpFitsTerminal(t *testing.T) {
@@ -66,6 +78,40 @@ func TestErrorsFitTerminal(t *testing.T) {
 		if first, _, _ := strings.Cut(piped, "\n"); len(first) <= 80 {
 			t.Errorf("weft %s: a pipe does not get one long line:\n%s", args, piped)
 		}
+	}
+}
+
+func TestEveryFindingFitsTerminal(t *testing.T) {
+	var report doctor.Document
+	for _, k := range health.Kinds() {
+		report.Findings = append(report.Findings, k.Code.Of("network monitoring_default", "192.168.178.101"))
+	}
+	var text strings.Builder
+	if err := report.Print(&text); err != nil {
+		t.Fatal(err)
+	}
+	screen := layout.Wrap(text.String(), 80)
+	t.Log("\n" + screen)
+	wantFit(t, text.String(), screen)
+}
+
+func TestQuestionAppearsBeforeItsAnswer(t *testing.T) {
+	master, tty := openTerminal(t, 24)
+	p := program{in: tty, err: layout.Wrapping(tty)}
+	screen := make(chan string, 1)
+	go func() {
+		text, _ := bufio.NewReader(master).ReadString(']')
+		screen <- text
+		_, _ = master.WriteString("y\n")
+	}()
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Timeout)
+	defer cancel()
+	agreed := p.confirm(ctx, "Open what is listed above?")
+	if err := tty.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := <-screen, "Open what is listed\r\n    above? [y/N]"; !agreed || got != want {
+		t.Errorf("agreed: %t; the terminal shows %q, want %q", agreed, got, want)
 	}
 }
 
