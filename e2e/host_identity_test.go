@@ -172,7 +172,7 @@ func TestReusedBoardDoesNotDuplicateSuccessorsContainer(t *testing.T) {
 	old.Must(t, "create", "--name", "pihole", "--network", "lan", harness.Image)
 	for range 2 {
 		_, err := old.Docker("start", "pihole")
-		if err == nil || !strings.Contains(err.Error(), "weft cluster new-id and weft set --restart") {
+		if err == nil || !strings.Contains(err.Error(), "`weft cluster new-id` and `weft set --restart`") {
 			t.Fatalf("a second pihole with the same MAC address: %v", err)
 		}
 	}

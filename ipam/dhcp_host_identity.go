@@ -118,5 +118,5 @@ func (i *IPAM) checkSharedIdentity(p *pool, r addressRequest, a netip.Addr, conf
 	i.history.Void(p.historyKey(a))
 	l.Void = true
 	return fmt.Errorf("address %s: another host with this host's identity runs %s, with the same MAC address %s; "+
-		"switch that host off, or run weft cluster new-id and weft set --restart here", a, name, net.HardwareAddr(device.MAC[:]))
+		"switch that host off, or run `weft cluster new-id` and `weft set --restart` here", a, name, net.HardwareAddr(device.MAC[:]))
 }

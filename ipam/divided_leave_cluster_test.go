@@ -92,7 +92,7 @@ func TestDividedNewHostWaitsForHostThatOthersMiss(t *testing.T) {
 		withoutAlpha := &lan{hosts: map[string]*port{"beta": all[1].port}}
 		all = append(all, withoutAlpha.add(t, "gamma"))
 		play(t, l, all, div24, `
-			gamma: pool local 10.44.0.0/24 space=blue -> error: …weft cluster forget alpha on host beta…
+			gamma: pool local 10.44.0.0/24 space=blue -> error: …weft cluster forget alpha…on host beta…
 			gamma: pool local 10.44.0.0/24 space=blue space.first=true -> P`)
 	})
 }

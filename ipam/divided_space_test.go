@@ -117,7 +117,7 @@ func TestDividedSpaceCoordinatesHostsWithoutEtcd(t *testing.T) {
 			alpha: pool local 10.44.0.0/24 space=blue -> error: subnet 10.44.0.0/24 is in use; choose another subnet, or remove the network that has it`,
 		"nobody answers": `
 			part: alpha
-			alpha: pool local 10.44.0.0/24 space=blue -> error: subnet 10.44.0.0/24 in space blue: host beta or gamma does not answer, so it is unknown if it has this space; start it, or run weft cluster forget if it is gone for good, or set --ipam-opt space.first=true if no other host has it
+			alpha: pool local 10.44.0.0/24 space=blue -> error: subnet 10.44.0.0/24 in space blue: host beta or gamma does not answer, so it is unknown if it has this space; start it, or if it is gone for good, run weft cluster forget HOST, or set --ipam-opt space.first=true if no other host has it
 			alpha: pool local 10.44.0.0/24 space=blue space.first=true -> P
 			beta: pool local 10.44.0.0/24 space=blue -> error: …host alpha does not answer…
 			beta: pool local 10.44.0.0/24 space=blue space.first=true -> P

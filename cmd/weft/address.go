@@ -23,7 +23,7 @@ func (p program) address() *cobra.Command {
 	// builds from its arguments.
 	order := func(c *cobra.Command, read func(words []string) (ipam.Order, error)) *cobra.Command {
 		c.Flags().StringVar(&pool, "pool", "", "subnet of the pool, if the address or name is in several")
-		c.Flags().StringVar(&space, "space", "", "space of the pool, as weft status pools lists it: for a shared pool, or if several networks have the subnet")
+		c.Flags().StringVar(&space, "space", "", "space of the pool, as in weft status pools: for a shared pool, or if several networks have the subnet")
 		c.RunE = func(c *cobra.Command, words []string) error {
 			o, err := read(words)
 			if err != nil {
@@ -96,7 +96,7 @@ range in your router first: weft cannot see a device that sleeps. The declaratio
 		Use: "history [ADDRESS|NAME|MAC|ENDPOINT]", Short: "Show who had an address, or which addresses a container had", Args: argCount(0, 1),
 	}
 	at := history.Flags().String("at", "", "show only this minute, second or day: 14:05, 2006-01-02, 2006-01-02 14:05, or RFC 3339")
-	history.Flags().StringVar(&space, "space", "", "show only this space, as weft status pools lists it, or tenant=NAME")
+	history.Flags().StringVar(&space, "space", "", "show only this space, as in weft status pools, or tenant=NAME")
 	asJSON := history.Flags().Bool("json", false, "print JSON")
 	history.RunE = func(c *cobra.Command, words []string) error {
 		return p.history(c.Context(), find, words, *at, space, *asJSON)

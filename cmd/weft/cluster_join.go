@@ -33,7 +33,7 @@ const (
 func (p program) clusterJoin() *cobra.Command {
 	c := &cobra.Command{
 		Use: "join [TOKEN|-] [KEY=VALUE...]", Short: "Join the host that printed a token", Args: cobra.ArbitraryArgs,
-		Long: `Join a cluster with the line that weft cluster token prints on one of its hosts, with or without
+		Long: `Join a cluster with the line that one of its hosts prints for weft cluster token, with or without
 JOIN=. Without a token, or with -, read it from standard input, which keeps it out of the shell's
 history. Further arguments are settings, as for weft set.
 
@@ -161,7 +161,7 @@ func (p program) joinToken(ctx context.Context, arg string) (token overlay.JoinC
 func (p program) readToken() []byte {
 	in := io.LimitReader(p.in, maxTokenInput)
 	if isTerminal(p.in) {
-		_, _ = fmt.Fprintln(p.err, "Paste the line that weft cluster token prints on the other host:")
+		_, _ = fmt.Fprintln(p.err, "Paste the line that `weft cluster token` prints on the other host:")
 		line, _ := bufio.NewReader(in).ReadBytes('\n')
 		return line
 	}

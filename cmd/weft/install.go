@@ -47,8 +47,8 @@ If dhcpcd, ConnMan or systemd-networkd would configure weft's interfaces, they a
 configuration. No link goes down. ConnMan reads the change only when you restart it.
 
 If a step fails, or you press Ctrl-C, the earlier ones are undone. An upgrade that works stays, even
-if new settings then fail. The findings of weft doctor at the end do not change the exit code.
-weft uninstall --all removes everything again.`,
+if new settings then fail. The command ends with weft doctor, whose findings do not change the exit
+code. To remove everything again, type weft uninstall --all.`,
 		Example: `  sudo weft-plugin/weft install
   sudo weft-plugin/weft install --docker-socket METRICS=:9793
   sudo weft-plugin/weft install --swarm`,

@@ -89,9 +89,9 @@ func (p program) publishPorts(ctx context.Context, find func() (string, error), 
 // unpublish implements `weft unpublish`.
 func (p program) unpublish() *cobra.Command {
 	c := &cobra.Command{
-		Use: "unpublish CONTAINER PORT...", Short: "Close ports that weft publish opened", Args: argCount(2, maxPortArgs),
-		Long: `Close ports that weft publish opened, and forget them. PORT is the host's port, or what you published.
-The container may be stopped or removed. Ports of docker run -p are part of the container, and stay.`,
+		Use: "unpublish CONTAINER PORT...", Short: "Close ports that were opened with weft publish", Args: argCount(2, maxPortArgs),
+		Long: `Close ports that were opened with weft publish, and forget them. PORT is the host's port, or what you
+published. The container may be stopped or removed. Ports of docker run -p are part of the container, and stay.`,
 		Example: "  weft unpublish web 8080\n  weft unpublish web 53/udp 127.0.0.1:9000-9009",
 	}
 	find := p.socketFlags(c.Flags())

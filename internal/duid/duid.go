@@ -55,7 +55,7 @@ func Parse(text string) ([]byte, error) {
 		id = id[clientIDHeader:]
 	}
 	if err != nil || len(id) != size || !bytes.HasPrefix(id, []byte{0, 4}) {
-		return nil, fmt.Errorf("%.80q: not a DUID of weft; write the 36 hexadecimal digits that weft identity prints, beginning with 0004", text)
+		return nil, fmt.Errorf("%.80q: not a DUID of weft; write the 36 hexadecimal digits that `weft identity` prints, beginning with 0004", text)
 	}
 	return id, nil
 }

@@ -112,13 +112,13 @@ func (l *Ledger) conclude(ctx context.Context, c survey, o *options.Pool, justSt
 			}
 		}
 		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; "+
-			"start it, or run weft cluster forget if it is gone for good, or set --ipam-opt %s=true if no other host has it",
+			"start it, or if it is gone for good, run weft cluster forget HOST, or set --ipam-opt %s=true if no other host has it",
 			strings.Join(c.missing, " or "), options.First)
 	case len(c.missedBy) > 0 && !o.First:
 		absent := slices.Min(slices.Collect(maps.Keys(c.missedBy)))
 		slices.Sort(c.missedBy[absent])
 		return fmt.Errorf("host %s does not answer, so it is unknown if it has this space; "+
-			"start it, or run weft cluster forget %s on host %s if it is gone for good, or set --ipam-opt %s=true if no other host has it",
+			"start it, or run `weft cluster forget %s` on host %s if it is gone for good, or set --ipam-opt %s=true if no other host has it",
 			absent, absent, strings.Join(c.missedBy[absent], " and "), options.First)
 	case justStarted:
 		return errJustStarted

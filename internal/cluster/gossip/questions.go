@@ -78,7 +78,7 @@ func (g *Gossip) Hosts() (names map[string]string, missing []string, err error) 
 	defer g.mu.Unlock()
 	for _, t := range g.duplicates {
 		err = fmt.Errorf("host %s at %s has this host's ID; "+
-			"on one of the two, remove the networks with space=, then run weft cluster new-id and weft set --restart", t.name, t.addr)
+			"on one of the two, remove the networks with space=, then run `weft cluster new-id` and `weft set --restart`", t.name, t.addr)
 	}
 	names = map[string]string{}
 	absent := map[string]bool{}

@@ -120,8 +120,8 @@ func (p *components) checkNotExpected(ctx context.Context) error {
 	if err != nil || len(expected) == 0 {
 		return err
 	}
-	return fmt.Errorf("this host is cut off from its cluster, which still expects it; return with weft cluster join TOKEN and try again, "+
-		"or, if the others are gone, run weft cluster forget HOST here for each: %s", strings.Join(expected, ", "))
+	return fmt.Errorf("this host is cut off from its cluster, which still expects it; return with `weft cluster join TOKEN` and try again, "+
+		"or, if the others are gone, run `weft cluster forget HOST` here for each: %s", strings.Join(expected, ", "))
 }
 
 // newID records the request for a new host ID. Other hosts and this process use the current ID, so the ID changes only

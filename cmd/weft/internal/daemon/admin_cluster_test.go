@@ -54,7 +54,7 @@ func TestHostWithoutTokenCanForgetTheOthers(t *testing.T) {
 	if _, err := d.forgetHost(p, ctx, "host9"); !strings.Contains(fmt.Sprint(err), "missing: host2") {
 		t.Errorf("an unknown host: %v", err)
 	}
-	if err := p.checkNotExpected(ctx); !strings.Contains(fmt.Sprint(err), "forget HOST here for each: host2") {
+	if err := p.checkNotExpected(ctx); !strings.Contains(fmt.Sprint(err), "forget HOST` here for each: host2") {
 		t.Errorf("the refusal names no way out: %v", err)
 	}
 	if done, err := d.forgetHost(p, ctx, "host2"); !strings.Contains(fmt.Sprint(done), "weft cluster leave") {

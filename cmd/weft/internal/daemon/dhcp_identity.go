@@ -103,7 +103,7 @@ func (p *components) adoptIdentity(ctx context.Context, other ipam.HostIdentity)
 		return nil, err
 	}
 	if m.Renew {
-		return nil, errors.New("weft cluster new-id replaces the identity at the plugin's next start; run weft set --restart first")
+		return nil, errors.New("`weft cluster new-id` replaces the identity at the plugin's next start; run `weft set --restart` first")
 	}
 	outdated, err := p.ipam.AdoptHostIdentity(ctx, other)
 	if err != nil {

@@ -108,7 +108,7 @@ func runDaemon(ctx context.Context, p Process, s Settings, log *logrus.Logger, l
 			err = admin.Serve(ctx, commands, d.adminCalls(), log)
 		}
 		if err != nil { // Networks work without the admin socket.
-			log.WithError(fmt.Errorf("serve status: %w", err)).Error("weft status will not work")
+			log.WithError(fmt.Errorf("serve status: %w", err)).Error("`weft status` will not work")
 		}
 		return nil
 	})

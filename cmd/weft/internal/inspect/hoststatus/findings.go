@@ -179,7 +179,7 @@ func serverFindings(p report.Pool) (list []health.Finding) {
 	if p.Server.Trouble != "" {
 		f := health.ServerTrouble.Of("pool "+p.Pool, "%s", p.Server.Trouble).About(p.Pool)
 		if strings.Contains(f.Detail, " to servers/") { // the token or the certificate is at fault, not the server
-			f.Do = "write that file; if it is missing, weft doctor shows the command"
+			f.Do = "write that file; if it is missing, `weft doctor` shows the command"
 		}
 		list = append(list, f)
 	}

@@ -30,7 +30,7 @@ func CheckFormerGroups(ctx context.Context, socket, bundle string) error {
 		for _, m := range n.Members {
 			if rules.NamesFormer(m.Groups) {
 				return fmt.Errorf("bundle %s: that version cannot apply the policy to %s, which has lost its option group; "+
-					"first recreate or stop the containers that weft doctor reports as group-missing", bundle, describeMember(m))
+					"first recreate or stop the containers that `weft doctor` reports as group-missing", bundle, describeMember(m))
 			}
 		}
 	}

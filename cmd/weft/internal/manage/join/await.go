@@ -62,7 +62,7 @@ func CheckHosts(ctx context.Context, token overlay.JoinConfig) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("this host hears its cluster, but cannot connect to the token's host, %s; copy the whole line of weft cluster token again, on a host that runs", token.Peers[0])
+	return fmt.Errorf("this host hears its cluster, but cannot connect to the token's host, %s; copy the whole line of `weft cluster token` again, on a host that runs", token.Peers[0])
 }
 
 func resultOf(status overlay.Status) Result {
@@ -97,11 +97,11 @@ func cause(peer string, troubles []cluster.Trouble, dialErr error) string {
 	other := slices.IndexFunc(troubles, func(t cluster.Trouble) bool { return t.Peer != peer })
 	switch {
 	case refusedBy(peer, troubles):
-		return fmt.Sprintf("%s refuses the token, which is wrong or outdated; copy it again from weft cluster token there", host)
+		return fmt.Sprintf("%s refuses the token, which is wrong or outdated; copy it again from `weft cluster token` there", host)
 	case errors.As(dialErr, new(*net.DNSError)):
 		return fmt.Sprintf("the name %s cannot be looked up; write the host's address after the token's @", host)
 	case errors.Is(dialErr, syscall.ECONNREFUSED):
-		return fmt.Sprintf("%s refuses connections; check weft status there, and %s", peer, open)
+		return fmt.Sprintf("%s refuses connections; check `weft status` there, and %s", peer, open)
 	case errors.Is(dialErr, syscall.ENETUNREACH):
 		return fmt.Sprintf("this host has no route to %s; choose an interface there with weft set UNDERLAY=NAME, and take a new token", host)
 	case dialErr != nil:

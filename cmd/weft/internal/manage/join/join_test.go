@@ -35,7 +35,7 @@ func TestParseTokenRefusesPartsWithoutShowingThem(t *testing.T) {
 func TestCauseSaysWhatToDo(t *testing.T) {
 	for want, dialErr := range map[string]error{
 		"7000, 4793 and 7010": os.ErrDeadlineExceeded,
-		"weft status there":   syscall.ECONNREFUSED,
+		"`weft status` there": syscall.ECONNREFUSED,
 		"UNDERLAY":            syscall.ENETUNREACH,
 		"looked up":           &net.DNSError{},
 		"accepts TCP":         nil,

@@ -59,7 +59,7 @@ func (p *Plan) readJournal() error {
 		}
 	}
 	if len(p.containers) > 0 && !p.options.pins() {
-		p.notef("An earlier weft migrate did not finish. The services that ran before it start again. If that is outdated, remove %s.", p.journalPath())
+		p.notef("An earlier `weft migrate` did not finish. The services that ran before it start again. If that is outdated, remove %s.", p.journalPath())
 	}
 	return nil
 }

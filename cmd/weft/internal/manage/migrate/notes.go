@@ -24,7 +24,7 @@ func (p *Plan) noteDifferences(override map[string]network) {
 		return len(s.Ports) > 0 && after[p.config.comparedService(name).GatewayNetwork(after)].Driver == p.options.Driver
 	}
 	if slices.ContainsFunc(sortedKeys(p.config.Services), hasPorts) {
-		p.notef("weft ps will show the published ports, but docker ps will not. If a program reads them there, add --egress engine.")
+		p.notef("`weft ps` will show the published ports, but `docker ps` will not. If a program reads them there, add --egress engine.")
 	}
 	if p.compose.v1 && !p.options.InPlace {
 		p.notef("For Compose 1, the definitions in %s replace those of your networks.", p.files.override)

@@ -104,7 +104,7 @@ type DisabledError struct {
 func (e DisabledError) Error() string {
 	text := e.Cause.Error() + "; the plugin is still disabled"
 	if e.damage != nil {
-		text += fmt.Sprintf(", and damaged: %v; weft doctor says how to replace its files", e.damage)
+		text += fmt.Sprintf(", and damaged: %v; `weft doctor` says how to replace its files", e.damage)
 	}
 	return text
 }
