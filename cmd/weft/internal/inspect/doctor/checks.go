@@ -102,7 +102,7 @@ func checkUnread(f Facts) (list []health.Finding) {
 		case strings.Contains(why, "not permitted"), strings.Contains(strings.ToLower(why), "permission denied"):
 			finding.Do = "run this as root on the host, not in a container"
 		case strings.Contains(why, "has no carrier"):
-			finding.Do = "connect that interface, and run weft doctor again"
+			finding.Do = "connect that interface, and run `weft doctor` again"
 		}
 		list = append(list, finding)
 	}

@@ -82,7 +82,7 @@ func (f Facts) poolFindings(p Plugin) []health.Finding {
 // setCommand returns how to change a setting of a plugin.
 func (f Facts) setCommand(p Plugin, setting string) string {
 	if _, managed := DriverOf(p, f.Drivers); !managed {
-		return "start weft serve with " + setting
+		return "start `weft serve` with " + setting
 	}
 	if name := f.pluginName(p); name != "weft" {
 		return "weft set --plugin " + name + " " + setting

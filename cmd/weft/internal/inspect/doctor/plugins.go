@@ -72,12 +72,12 @@ func (f Facts) adviseOnDamagedStore(finding health.Finding, p Plugin) health.Fin
 	path := filepath.Join(filepath.Dir(p.Socket), p.DamagedFile())
 	move := "type `" + steps.Line("mv", path, path+".damaged") + "`"
 	if !p.BootFileDamaged() {
-		return finding.Doing("restore the file from a backup; or %s, and once weft status works, `weft network restore`; "+
+		return finding.Doing("restore the file from a backup; or %s, and once `weft status` works, `weft network restore`; "+
 			"for what that cannot bring back, see docs/install.md, Lost records", move)
 	}
 	// The networks and addresses remain, so there is nothing to restore. Only a start records an endpoint again.
 	finding.Follows += "; without the file, they lose host access until they restart"
-	finding = finding.Doing("%s, and once weft status works, restart what runs: docker restart CONTAINER", move)
+	finding = finding.Doing("%s, and once `weft status` works, restart what runs: docker restart CONTAINER", move)
 	if names := f.runningOnWeft(); len(names) > 0 {
 		finding = finding.RestartingBy(f.restartAdvice(names...))
 	}

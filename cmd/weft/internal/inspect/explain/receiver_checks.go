@@ -127,7 +127,7 @@ func (w *pathCheck) checkAnswered() {
 		l, _ := w.Host.Link(w.Host.Route.Link)
 		if w.UDP {
 			w.block("host", cause{Unexplained, w.target(), fmt.Sprintf("the datagram left this host by %s, and no ICMP error came back", l.Name),
-				"run weft explain on that host, or test with a program that replies"})
+				"run `weft explain` on that host, or test with a program that replies"})
 			return
 		}
 		w.block("host", cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left this host by %s, and no answer came back", l.Name),

@@ -112,7 +112,7 @@ var clusterKinds = map[Code]Kind{
 	NetworkUnallocated: {
 		Severity: Warning, Title: "the swarm's leader has not set up a network",
 		Follows: "Docker lists it without a driver, and its tasks stay New",
-		Do:      "see weft doctor and Docker's log on the leader; if only its plugin was stopped: " + retryAllocation,
+		Do:      "see `weft doctor` and Docker's log on the leader; if only its plugin was stopped: " + retryAllocation,
 	},
 	TasksUnallocated: {
 		Severity: Error, Title: "tasks wait for an address from the swarm's leader",

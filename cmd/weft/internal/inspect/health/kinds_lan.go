@@ -69,7 +69,7 @@ var lanKinds = map[Code]Kind{
 	IPAMOptionsDropped: {
 		Severity: Note, Title: "a LAN network was created by a version of Compose that drops `ipam: options`",
 		Follows: "weft chooses addresses from the whole subnet, also those that a DHCP server assigns",
-		Do:      "use weft network create NAME --lan and `external: true`; or set ip_range, or use Compose 5.5.1 or later",
+		Do:      "use `weft network create NAME --lan` and `external: true`; or set ip_range, or use Compose 5.5.1 or later",
 	},
 	DHCPOverlap: {
 		Severity: Warning, Title: "weft chooses addresses from a whole LAN that has a DHCP server",

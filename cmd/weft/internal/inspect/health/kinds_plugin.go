@@ -173,6 +173,6 @@ var pluginKinds = map[Code]Kind{
 	Unchecked: {
 		Severity: Warning, Title: "not everything could be checked",
 		Follows: "something may be wrong that is not listed here",
-		Do:      "remove the cause that the message names, and run weft doctor again",
+		Do:      "remove the cause that the message names, and run `weft doctor` again",
 	},
 }

@@ -71,7 +71,7 @@ func (c Changes) check(n network) error {
 		case slices.Contains(netchange.PlaceOptions, key):
 			return fmt.Errorf("-o %s: cannot change, because the containers keep their addresses; remove the network, and create it again", key)
 		case key == plugin.OptionEnableIPv6:
-			return fmt.Errorf("-o %s: use weft network update with --ipv6 or --ipv6=false", key)
+			return fmt.Errorf("-o %s: use `weft network update` with --ipv6 or --ipv6=false", key)
 		case mode == record.ModeOverlay && slices.Contains(netchange.SharedOptions, key):
 			return fmt.Errorf("-o %s: %s", key, onAllHosts)
 		case c.Options[key] == "":

@@ -115,7 +115,7 @@ func (p *Plan) noteDifferences() {
 		return
 	}
 	if to.compared().Egress() == "driver" {
-		p.notef("weft ps will show the published ports, but docker ps will not. If a program reads them there, add --egress engine.")
+		p.notef("`weft ps` will show the published ports, but `docker ps` will not. If a program reads them there, add --egress engine.")
 	}
 }
 

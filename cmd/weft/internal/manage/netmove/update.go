@@ -108,7 +108,7 @@ func (p *Plan) applyChanges() error {
 		return err
 	}
 	if err := record.CheckComments(p.move.From.Options); err != nil { // A rollback would be refused too.
-		return fmt.Errorf("network %s: %w; correct that with weft policy set first", p.name(), err)
+		return fmt.Errorf("network %s: %w; correct that with `weft policy set` first", p.name(), err)
 	}
 	from := p.move.From
 	if misreads := options.Misreads(from.IPAM.Options, ""); len(misreads) > 0 && samePlugin(from.IPAM.Driver, from.Driver) {

@@ -47,7 +47,7 @@ func (p *Plan) composeError(x *handover.Export, n status.Network) error {
 		lines = append(lines, "# Afterwards, repeat: "+command)
 	}
 	if len(n.Remembered) > 0 || len(x.UnsavedPorts) > 0 {
-		lines = append(lines, "# Afterwards, repeat weft publish for the ports that weft ps no longer shows.")
+		lines = append(lines, "# Afterwards, repeat `weft publish` for the ports that `weft ps` no longer shows.")
 	}
 	for _, note := range p.notes {
 		lines = append(lines, "# "+note)
