@@ -101,6 +101,11 @@ func (p *Plan) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+	if p.Updates() {
+		if err := p.noteDrains(ctx); err != nil {
+			return err
+		}
+	}
 	if p.options.Undo {
 		if err := p.stopped.Add(ctx, p.options.Docker, p.move.pluginName()); err != nil {
 			return err

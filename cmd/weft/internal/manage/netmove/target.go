@@ -20,7 +20,7 @@ const dockersIPAM = "default"
 // planTarget defines the new network, and notes what it lacks.
 func (p *Plan) planTarget(ctx context.Context) (err error) {
 	if p.resumed { // An update may have got other changes.
-		return p.planUpdate(ctx)
+		return p.planUpdate()
 	}
 	p.move.Baseline.Networks, err = compare.ListNetworks(ctx, p.options.Docker)
 	if err != nil {
@@ -28,7 +28,7 @@ func (p *Plan) planTarget(ctx context.Context) (err error) {
 	}
 	if p.Updates() {
 		p.move.Baseline.Networks[p.name()] = p.move.From.compared()
-		return p.planUpdate(ctx)
+		return p.planUpdate()
 	}
 	for _, c := range p.containers {
 		p.move.From.completeSubnets(c.Endpoint(p.name()))

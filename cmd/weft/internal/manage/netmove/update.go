@@ -161,7 +161,7 @@ func (n *network) takeSubnets(subnets []status.Subnet) {
 }
 
 // planUpdate adds what depends on the containers and on the host's rules.
-func (p *Plan) planUpdate(ctx context.Context) error {
+func (p *Plan) planUpdate() error {
 	for _, c := range p.containers { // Only a new network refuses this, so the rollback would too.
 		if err := record.CheckAllowedAddresses(c.Endpoint(p.name()).DriverOpts["allowed_addresses"]); err != nil {
 			return fmt.Errorf("container %s: %w", c.Name, err)
@@ -177,7 +177,7 @@ func (p *Plan) planUpdate(ctx context.Context) error {
 	p.noteRandomPorts()
 	p.noteLANAddresses(p.move.networksWith(p.move.To))
 	p.noteLostResolvers()
-	return p.noteDrains(ctx)
+	return nil
 }
 
 // filtersEgress reports whether a network has egress_allow or an egress gateway.

@@ -82,7 +82,7 @@ func TestStoredUpdateCreatesNetworkWithItsPolicy(t *testing.T) {
 	if err := p.readJournal(); err != nil {
 		t.Fatal(err)
 	}
-	for _, list := range [][]steps.Step{p.replaceSteps(p.move.To, true), p.replaceSteps(p.original(), false)} {
+	for _, list := range [][]steps.Step{p.createSteps(p.move.To, true), p.createSteps(p.original(), false)} {
 		var out strings.Builder
 		if err := (steps.Runner{Out: &out, DryRun: true}).Run(t.Context(), list...); err != nil {
 			t.Fatal(err)
