@@ -22,7 +22,7 @@ var WeftCommands = []string{
 var commandStarts = []string{
 	`weft (?:` + strings.Join(WeftCommands, "|") + `)\b`,
 	`(?:sudo|docker|docker-compose|systemctl|timedatectl|modprobe|ethtool|tailscale) [a-z-]`,
-	`(?:cd|mv|rm|mkdir|printf|sed|nsenter) ['/-]`,
+	`(?:cd|cp|mv|rm|mkdir|printf|sed|nsenter) ['/-]`,
 	`ssh \S+@`,
 	`(?:networkctl reload|ovs-vsctl (?:show|-)|bridge fdb show)`,
 	`ip (?:-\w+ )*(?:address|addr|link|route|rule|neigh|monitor)\b`,
