@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // host looks up the host's links and routes.
@@ -47,8 +48,8 @@ func Find(ctx context.Context, h host, rec *record.Network, t mode.Traits) error
 	if t.LooseFilter && below.Strict {
 		// Strict rp_filter would drop the containers' packets to the host: an ipvlan sends packets for unknown
 		// destinations through its parent, but the reverse path is through the host sub-interface.
-		return fmt.Errorf("option host_access=true: strict rp_filter on %s; run: sysctl -w net.ipv4.conf.%s.rp_filter=2, "+
-			"and keep that in /etc/sysctl.d; or write -o host_access=false", below.Name, below.Name)
+		return fmt.Errorf("option host_access=true: strict rp_filter on %s; run: %s, "+
+			"and keep that in /etc/sysctl.d; or write -o host_access=false", below.Name, remedy.LoosenFilter(below.Name))
 	}
 	if below.Name == t.LAN {
 		return gateway.Fits(*rec, "parent", below)

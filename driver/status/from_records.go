@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // OfNetwork returns the status of a network without endpoints. link is its bridge or parent.
@@ -153,7 +154,7 @@ func (n *Network) Check(t mode.Traits, f datapath.LinkFacts, exists bool) {
 		n.Remedy = fmt.Sprintf("plug in or create %s, or create the network again with another -o parent=", n.Link)
 	case t.LooseFilter && f.Strict:
 		n.Warning = fmt.Sprintf("parent %s: strict rp_filter drops the containers' packets to the host", n.Link)
-		n.Remedy = fmt.Sprintf("sysctl -w net.ipv4.conf.%s.rp_filter=2", n.Link)
+		n.Remedy = remedy.LoosenFilter(n.Link)
 	case !f.Up:
 		n.Warning = fmt.Sprintf("parent %s is down", n.Link)
 		n.Remedy = fmt.Sprintf("ip link set %s up", n.Link)

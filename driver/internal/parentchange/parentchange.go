@@ -126,7 +126,7 @@ func leaveMaster(ctx context.Context, h Host, n record.Network, link datapath.Li
 func missing(ctx context.Context, h Host, name string) (Location, error) {
 	_, taken, err := h.Link(ctx, name)
 	at := Location{NameTaken: taken, Cause: fmt.Sprintf("parent %s does not exist", name)}
-	at.Remedy = fmt.Sprintf("plug in or create %s; if it was renamed, run: ip link set NEW name %[1]s, "+
+	at.Remedy = fmt.Sprintf("plug in or create %s; if it was renamed, run (before Linux 6.2, while it is down): ip link set NEW name %[1]s, "+
 		"or create the network again with another -o parent=", name)
 	if taken {
 		at.Cause += ", and another card of this host has its name"
