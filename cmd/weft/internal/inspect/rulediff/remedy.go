@@ -132,6 +132,11 @@ func copyToMangle(r *rule) string {
 	return shellLine(append([]string{r.chain.table.program, "-t", "mangle", "-A", "FORWARD"}, words...)...)
 }
 
+// DeleteFromForward returns the command that deletes a rule, which is written as iptables -S prints it after the chain.
+func DeleteFromForward(program, rule string) string {
+	return shellLine(append([]string{program, "-D", "FORWARD"}, iptrule.Words(rule)...)...)
+}
+
 // copyForWeft returns the arguments of a rule in a chain of Docker's, so that it matches the same packets of weft's in
 // an earlier chain. The chain DOCKER sees only new connections to containers.
 func (c *comparison) copyForWeft(r *rule) []string {
@@ -221,8 +226,8 @@ func forwardedConnections(x finding) (options []string) {
 	return options
 }
 
-// plainWord matches the words that a shell takes as they are.
-var plainWord = regexp.MustCompile(`^([\w@%+=:,./-]+|!)$`)
+// plainWord matches the words that a shell takes as they are, and that do not look like the end of a clause.
+var plainWord = regexp.MustCompile(`^([\w@%+=:,./-]*[\w@%+=/-]|!)$`)
 
 // shellLine quotes the words of a command.
 func shellLine(words ...string) string {
