@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // TestContainersWorkWithTailscaleExitNode has a host on which tailscaled routes each local subnet into the tunnel, also
@@ -35,6 +36,13 @@ func TestContainersWorkWithTailscaleExitNode(t *testing.T) {
 	e.Sees(t, h.peer, tailnetHost4+":8080", "web")
 	e.Sees(t, h.peer, "["+tailnetHost6+"]:8080", "web")
 	e.Sees(t, e.LAN.Client, harness.Host4+":8080", "web")
+
+	u := newSiteUser(t, site{hosts: harness.Members{e}})
+	waittest.For(t, "doctor has no warning", func() error { return u.doctorIsContent("subnet-overlaps", nil) })
+	e.Net(t, "ip", "route", "add", "10.201.0.0/16", "dev", "tailscale0", "table", "52") // A subnet router advertises it.
+	if _, err := u.remedyOf("subnet-overlaps"); err != nil {
+		t.Error(err)
+	}
 }
 
 // TestRestartFollowsTailscalesResolvConf takes the step that docs/clusters.md has for a replaced resolv.conf.

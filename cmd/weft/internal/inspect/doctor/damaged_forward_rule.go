@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/internal/kernel/nft"
 )
 
@@ -38,7 +39,7 @@ func checkDamagedForwardRules(f Facts) (list []health.Finding) {
 	for _, c := range f.Host.Forward {
 		for _, rule := range c.Damaged {
 			list = append(list, health.ForwardOpen.Of(c.Program, "%s", f.forwardingUsers()).
-				Doing("%s -D FORWARD %s, then save the firewall again", c.Program, rule))
+				Doing("%s, then save the firewall again", rulediff.DeleteFromForward(c.Program, rule)))
 		}
 	}
 	for _, path := range f.DamagedFirewalls {

@@ -189,7 +189,8 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 		{health.ForwardClosed, "; wait 30 seconds", func(h *host) { h.Exec("iptables-nft", "-F", "FORWARD") }},
 		{health.ForwardClosed, "iptables-nft: ", func(h *host) { h.Exec("iptables-nft", "-I", "FORWARD", "-j", "REJECT") }},
 		{health.ForwardDrops, "iptables-nft: a rule in FORWARD drops packets before weft can allow them: -i lan0 -j DROP; " +
-			"unless it is meant for containers too: iptables-nft -D FORWARD -i lan0 -j DROP",
+			"unless it is meant for containers too, limit it to the traffic that it is for; " +
+			"or delete it, which may open that interface for all forwarded traffic: iptables-nft -D FORWARD -i lan0 -j DROP",
 			func(h *host) {
 				h.engineFirewall()
 				h.Exec("iptables-nft", "-I", "FORWARD", "-i", "lan0", "-j", "DROP")
@@ -203,7 +204,7 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 			h.Exec("sh", "-ec", `iptables-nft -I FORWARD -i lan0 -p tcp --dport 22 -j DROP; iptables-nft -I FORWARD -o virbr0 -j REJECT
 				iptables-nft -A FORWARD -i lan0 -j DROP`)
 		}},
-		{health.FirewallCloses, "; nft insert rule inet filter forward meta mark and 0x10000000 != 0 accept", func(h *host) {
+		{health.FirewallCloses, ": nft insert rule inet filter forward meta mark and 0x10000000 != 0 accept", func(h *host) {
 			h.Exec("nft", "add table inet filter; add chain inet filter forward { type filter hook forward priority 0; policy drop; }")
 		}},
 		{health.ForwardOpen, "relied on it, behind lan0; ip6tables-nft -D FORWARD -m comment --comment weft_lab -j ACCEPT, then save", func(h *host) {
@@ -258,6 +259,11 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 			h.plugin.Networks[0].Endpoints = 0
 		}},
 		{health.SubnetFiltered, "leads away from lan0 (table 52)", func(h *host) { h.exitNode("1") }},
+		{health.SubnetFiltered, "sysctl -w net.ipv4.conf.lan0.rp_filter=2 net.ipv4.conf.lan1/10.rp_filter=2,", func(h *host) {
+			h.exitNode("1")
+			h.Exec("sh", "-ec", "ip link add lan1.10 up type veth; ip link set veth0 up; ip addr add 198.51.100.1/24 dev lan1.10")
+			awaitUp(h.t, h.NS, "lan1.10")
+		}},
 		{"", "", func(h *host) { h.exitNode("2") }},
 		{health.ARPIgnored, "applies to wfbone", func(h *host) {
 			h.Exec("sh", "-ec", "ip addr add 169.254.1.1/32 dev wfbone; sysctl -qw net.ipv4.conf.all.arp_ignore=2")
@@ -268,6 +274,20 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 		}},
 		{health.SubnetOverlaps, "network blue: the subnet overlaps a route of the host: 10.7.0.0/24 overlaps 10.0.0.0/8, which leads to tun0", func(h *host) {
 			h.Exec("sh", "-ec", "ip tuntap add tun0 mode tun; ip link set tun0 up; ip route add 10.0.0.0/8 dev tun0")
+		}},
+		{"", "", func(h *host) { // healthy: an exit node's table has a copy of each of the host's subnets
+			h.exitNode("2")
+			h.Exec("ip", "route", "add", "10.7.0.0/24", "dev", "vpn0", "table", "52")
+		}},
+		{health.SubnetOverlaps, "overlaps 10.7.0.0/16, which leads to vpn0", func(h *host) { // a subnet router beside the exit node
+			h.exitNode("2")
+			h.Exec("ip", "route", "add", "10.7.0.0/16", "dev", "vpn0", "table", "52")
+		}},
+		{health.SubnetOverlaps, "overlaps 10.7.0.0/24, which leads to lan0", func(h *host) { // the same subnet, and no exit node
+			h.Exec("ip", "route", "add", "10.7.0.0/24", "dev", "lan0", "table", "52")
+		}},
+		{health.SubnetOverlaps, "overlaps 10.7.0.0/24, which leads to lan0", func(h *host) { // the same subnet behind the router
+			h.Exec("ip", "route", "add", "10.7.0.0/24", "via", "192.0.2.254", "metric", "5")
 		}},
 		{health.SubnetElsewhere, "network lan: this host has no address in the subnet of a LAN network: " +
 			"192.168.0.0/24, and lan0 is in 192.0.2.0/24", func(h *host) {

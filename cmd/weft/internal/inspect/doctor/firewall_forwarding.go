@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/iptrule"
@@ -46,7 +47,8 @@ func checkForwardChains(f Facts) (list []health.Finding) {
 		for _, rule := range c.Above {
 			if f.onlyUplinks(rule) {
 				list = append(list, health.ForwardDrops.Of(c.Program, "%s", rule).
-					Doing("unless it is meant for containers too: %s -D FORWARD %s", c.Program, rule))
+					Doing("unless it is meant for containers too, limit it to the traffic that it is for; "+
+						"or delete it, which may open that interface for all forwarded traffic: %s", rulediff.DeleteFromForward(c.Program, rule)))
 			}
 		}
 		if !c.Closed {
@@ -86,9 +88,12 @@ func checkFirewalls(f Facts) (list []health.Finding) {
 		}
 		x := health.FirewallCloses.Of("table "+c.Table, "chain %s", c.Name)
 		if strings.HasSuffix(c.Table, " firewalld") {
-			x = x.Doing("weft install puts weft's interfaces into a zone: docs/firewall.md, firewalld")
+			x = x.Doing("%s", f.firewalldRemedy())
 		} else {
-			x = x.Doing("nft insert rule %s %s meta mark and 0x10000000 != 0 accept", c.Table, c.Name)
+			x = x.Doing("give the networks whose ports this firewall should guard the option host_firewall=true; "+
+				"then accept weft's mark, which opens the published ports of all others: "+
+				"nft insert rule %s %s meta mark and 0x10000000 != 0 accept", c.Table, c.Name)
+			x.Follows += untilReboot
 		}
 		list = append(list, x)
 	}
@@ -96,6 +101,15 @@ func checkFirewalls(f Facts) (list []health.Finding) {
 		list = append(list, health.FirewallFlushes.Of(path, "it has flush ruleset"))
 	}
 	return list
+}
+
+// firewalldRemedy says how weft's interfaces get into a zone.
+func (f Facts) firewalldRemedy() string {
+	const advice = "put weft's interfaces into the zone trusted, which also opens this host's services to containers: "
+	if install, ok := f.reinstallCommand(); ok {
+		return advice + install
+	}
+	return advice + "docs/firewall.md, firewalld"
 }
 
 // checkForwarding checks that the forwarding sysctls are on for the IP families that networks need.

@@ -89,7 +89,7 @@ func (f Facts) hostFirewallFinding(p Plugin, n status.Network, family record.Fam
 		x = health.FirewallOpen.Of(subject, "%s over IPv%d", ports, family)
 		switch {
 		case w.ufw:
-			x = x.Doing("ufw default deny routed")
+			x = x.Doing("drop all forwarded packets that no rule allows, also those of VPN clients and virtual machines: ufw default deny routed")
 		case w.acceptsDNAT != "":
 			x = x.Doing("table %s accepts all translated connections: remove that rule, or give firewalld direct rules: docs/firewall.md", w.acceptsDNAT)
 		}

@@ -2,10 +2,12 @@ package doctor
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netmanager"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
 // readNetworkManagers finds the programs that configure the host's links. It needs f.Host.
@@ -29,9 +31,9 @@ func checkNetworkManagers(f Facts) (list []health.Finding) {
 		switch {
 		case m.NeedsExclusion():
 			links := cmp.Or(clipList(f.linksManagedBy(m)), "those of new networks")
-			list = append(list, health.LinksManaged.Of(m.Name, "its configuration covers %s", links).Doing("%s", exclusionRemedy(m)))
+			list = append(list, health.LinksManaged.Of(m.Name, "its configuration covers %s", links).Doing("%s", f.exclusionRemedy(m)))
 		case m.Stale:
-			list = append(list, health.LinksManaged.Of(m.Name, "it started before %s was changed", m.File).Doing("%s", exclusionRemedy(m)))
+			list = append(list, health.LinksManaged.Of(m.Name, "it started before %s was changed", m.File).Doing("%s", f.exclusionRemedy(m)))
 		}
 	}
 	return list
@@ -46,11 +48,14 @@ func (f Facts) linksManagedBy(m netmanager.Manager) (names []string) {
 	return names
 }
 
-func exclusionRemedy(m netmanager.Manager) string {
-	if m.NeedsExclusion() {
-		return "type weft install; or " + m.ByHand
+func (f Facts) exclusionRemedy(m netmanager.Manager) string {
+	if !m.NeedsExclusion() {
+		return "type " + m.Restart + ", which takes the host's links down for a moment"
 	}
-	return "type " + m.Restart + ", which takes the host's links down for a moment"
+	if install, ok := f.reinstallCommand(); ok {
+		return "type " + install + "; or " + m.ByHand
+	}
+	return m.ByHand
 }
 
 // checkForeignAddresses finds other programs' addresses and routes on weft's links.
@@ -65,8 +70,12 @@ func checkForeignAddresses(f Facts) (list []health.Finding) {
 
 // foreignAddressFinding names the program by its configuration, because the kernel does not record who adds an address.
 func (f Facts) foreignAddressFinding(l link) health.Finding {
+	var additions []string
+	for _, added := range l.Foreign {
+		additions = append(additions, added.Description)
+	}
 	addedBy := func(program string) health.Finding {
-		return health.ForeignAddress.Of("interface "+l.Name, "%s has added %s", program, clipList(l.Foreign))
+		return health.ForeignAddress.Of("interface "+l.Name, "%s has added %s", program, clipList(additions))
 	}
 	if client := f.LinkClients[l.Name]; client != "" {
 		return addedBy(client).Doing("stop %s on %s, and exclude that interface where it is started", client, l.Name)
@@ -77,7 +86,7 @@ func (f Facts) foreignAddressFinding(l link) health.Finding {
 		switch {
 		case !m.Running:
 		case target.NamedByWeft() && (m.Stale || m.NeedsExclusion() && m.Manages(target)):
-			return addedBy(m.Name).Doing("%s", exclusionRemedy(m))
+			return addedBy(m.Name).Doing("%s", f.exclusionRemedy(m))
 		case m.Manages(target):
 			return addedBy(m.Name).Doing("unless you want that, exclude %s in %s and restart %s", l.Name, m.File, m.Name)
 		default:
@@ -85,8 +94,19 @@ func (f Facts) foreignAddressFinding(l link) health.Finding {
 		}
 	}
 	finding := addedBy("a program or a user")
+	finding.Do += ": " + removeForeign(l)
 	if len(running) > 0 {
 		finding.Do += "; if you have just excluded the interface, restart " + strings.Join(running, " and ")
 	}
 	return finding
+}
+
+// removeForeign returns the command that deletes what other programs have added to a link. It begins with the routes,
+// because the kernel deletes some of them with an address.
+func removeForeign(l link) string {
+	var commands []string
+	for _, added := range slices.Backward(l.Foreign) {
+		commands = append(commands, steps.Line("ip", added.Object, "del", added.Value, "dev", l.Name))
+	}
+	return strings.Join(commands, " && ")
 }

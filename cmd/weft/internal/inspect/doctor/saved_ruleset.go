@@ -13,6 +13,10 @@ type savedRuleset struct {
 	bootError string // why nft would refuse these rules at boot; "" if they load
 }
 
+func (r savedRuleset) advice() string {
+	return "keep a copy of the file, and delete weft's rules from it: " + r.Remedy()
+}
+
 // readSavedRulesets finds and checks the saved rulesets below root.
 func (f *Facts) readSavedRulesets(ctx context.Context, root string) {
 	// The firewall is loaded before the network manager creates VLANs, bonds and bridges. An LXC guest's card is a veth.
@@ -33,11 +37,11 @@ func (f *Facts) readSavedRulesets(ctx context.Context, root string) {
 func checkSavedRulesets(f Facts) (list []health.Finding) {
 	for _, file := range f.savedRulesets {
 		if file.bootError != "" {
-			list = append(list, health.FirewallSaved.Of(file.Path, "nft: %s", file.bootError).Doing("%s", file.Remedy()))
+			list = append(list, health.FirewallSaved.Of(file.Path, "nft: %s", file.bootError).Doing("%s", file.advice()))
 		}
 		if file.ForwardsEverything() {
 			finding := health.ForwardOpen.Of(file.Path, "the rule returns whenever this file is loaded; %s", f.forwardingUsers())
-			list = append(list, finding.Doing("%s", file.Remedy()))
+			list = append(list, finding.Doing("%s", file.advice()))
 		}
 	}
 	return list

@@ -2,10 +2,15 @@ package doctor
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -21,12 +26,26 @@ func checkSubnetOverlaps(f Facts) (list []health.Finding) {
 			continue
 		}
 		for _, o := range f.Host.Routes {
-			if i := slices.IndexFunc(f.Host.Links, func(l link) bool { return l.Name == o.Link }); i >= 0 && !f.Host.Links[i].Ours && o.To.Overlaps(r.To) {
+			i := slices.IndexFunc(f.Host.Links, func(l link) bool { return l.Name == o.Link })
+			if i >= 0 && !f.Host.Links[i].Ours && o.To.Overlaps(r.To) && !f.isCopyOfLocalSubnet(o) {
 				list = append(list, health.SubnetOverlaps.Of(f.networkOfBridge(r.Link), "%s overlaps %s, which leads to %s", r.To, o.To, o.Link))
 			}
 		}
 	}
 	return list
+}
+
+// isCopyOfLocalSubnet reports whether a route only repeats a subnet of the host in the table of a VPN that takes all
+// traffic. With an exit node, tailscaled adds one for every subnet, so nothing is behind it, and no other subnet avoids it.
+//
+// Upstream: Tailscale 1.103.0: ipn/ipnlocal/local.go, internalAndExternalInterfacesFrom.
+func (f Facts) isCopyOfLocalSubnet(r hostinfo.Route) bool {
+	besideRoute := func(d hostinfo.Route) bool { return d.Table == r.Table && d.Link == r.Link }
+	if r.Table == unix.RT_TABLE_MAIN || !slices.ContainsFunc(f.Host.Defaults, besideRoute) {
+		return false
+	}
+	inSubnet := func(a netip.Prefix) bool { return a.Masked() == r.To }
+	return slices.ContainsFunc(f.Host.Links, func(l link) bool { return l.Name != r.Link && slices.ContainsFunc(l.Addrs, inSubnet) })
 }
 
 // checkLANSubnets finds LAN networks whose subnet matches none of the host's routes on the parent.
@@ -53,17 +72,20 @@ func checkLANSubnets(f Facts) (list []health.Finding) {
 
 // checkFilteredSubnets finds links on which the host ignores ARP requests, because a VPN has taken the route back. A
 // routing rule against that would lead the host's own traffic past the VPN, so weft adds none.
-func checkFilteredSubnets(f Facts) (list []health.Finding) {
-	var links []string
+func checkFilteredSubnets(f Facts) []health.Finding {
+	var names, links []string
 	for _, l := range f.Host.Links {
 		if l.FilteredBy != 0 {
+			names = append(names, l.Name)
 			links = append(links, fmt.Sprintf("%s (table %d)", l.Name, l.FilteredBy))
 		}
 	}
-	if len(links) > 0 {
-		list = append(list, health.SubnetFiltered.Of("", "a routing rule, such as a VPN's, leads away from %s", strings.Join(links, ", ")))
+	if len(links) == 0 {
+		return nil
 	}
-	return list
+	finding := health.SubnetFiltered.Of("", "a routing rule, such as a VPN's, leads away from %s", strings.Join(links, ", "))
+	finding.Do = strings.Replace(finding.Do, remedy.LoosenFilter("INTERFACE"), remedy.LoosenFilter(names...), 1)
+	return []health.Finding{finding}
 }
 
 // checkARPIgnore finds links on which the plugin answers ARP requests in place of the kernel.

@@ -88,12 +88,8 @@ func (f Facts) ufwFinding(p Plugin, n status.Network, rules policy.Policy, bypas
 		x.Detail += "; the command applies on all hosts"
 	}
 	x.Compose = compose.PolicyOptions(closed)
-	socket := ""
-	if len(f.Plugins) > 1 {
-		socket = " --socket '" + strings.ReplaceAll(p.Socket, "'", `'\''`) + "'"
-	}
 	lines := strings.ReplaceAll(strings.TrimSpace(closed.String()), "\n", "' '")
-	return x.Doing(`printf '%%s\n' '%s' | weft policy%s set %s -`, lines, socket, terminal.Short(n.ID))
+	return x.Doing(`printf '%%s\n' '%s' | weft policy%s set %s -`, lines, f.socketFlag(p), terminal.Short(n.ID))
 }
 
 // publishedPort is one port of the host that leads to a container.

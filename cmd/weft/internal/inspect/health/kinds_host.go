@@ -32,7 +32,7 @@ var hostKinds = map[Code]Kind{
 	RepairRepeating: {
 		Severity: Warning, Title: "the same repair is needed again and again",
 		Follows: "containers may be unreachable in between; weft repairs the firewall at once, but some interfaces only every 30 seconds",
-		Do:      "find the program that undoes it, with ip monitor or nft monitor, and make it leave weft's objects alone",
+		Do:      "find the program that undoes it, with `ip monitor` or `nft monitor`, and make it leave weft's objects alone",
 	},
 	RepairIncomplete: {
 		Severity: Error, Title: "not everything could be repaired", Cuts: true,
@@ -82,12 +82,12 @@ var hostKinds = map[Code]Kind{
 	ForeignAddress: {
 		Severity: Warning, Title: "an interface of weft's has another program's address or route", From: []Code{LinksManaged},
 		Follows: "the host's own traffic can leave by that interface and get lost",
-		Do:      "unless you want that, remove it with ip address del or ip route del, and keep that program off the interface",
+		Do:      "unless you want that, keep that program off the interface, and remove what it has added",
 	},
 	FirewallBypassed: {
 		Severity: Warning, Title: "Docker leaves the firewall alone, but weft's published ports bypass it",
 		Follows: "anyone who can reach this host can reach these ports, while the firewall decides about Docker's own ports; " +
-			"weft set HOST_FIREWALL=true prevents that on new networks",
+			"the setting HOST_FIREWALL=true prevents that on new networks",
 		Do: "weft network update NETWORK -o host_firewall=true",
 	},
 	RuleBypassed: {
@@ -123,8 +123,8 @@ var hostKinds = map[Code]Kind{
 	ForwardingGuarded: {
 		Severity: Note, Title: "weft guards forwarding that it cannot turn off",
 		Follows: "the host routes only for containers while they run, and for everybody after the last one stops",
-		Do: "if the host is a router, type weft set FORWARD_GUARD=off; otherwise reboot, or type " +
-			"sysctl -w net.ipv6.conf.all.forwarding=0, which interrupts the containers' IPv6 for up to 30 seconds",
+		Do: "unless the host is a router, reboot, or type sysctl -w net.ipv6.conf.all.forwarding=0, " +
+			"which interrupts the containers' IPv6 for up to 30 seconds",
 	},
 	ForwardingLeftOn: {
 		Severity: Warning, Title: "forwarding that weft turned on has no guard", From: []Code{PluginDown},
@@ -134,7 +134,8 @@ var hostKinds = map[Code]Kind{
 	RouteMissing: {
 		Severity: Note, Title: "this host has no default route",
 		Follows: "containers reach nothing outside the host's own subnets, like the host itself",
-		Do:      "if it had one, restart the host's networking, such as with systemctl restart networking: an interface that was down has lost its routes",
+		Do: "if it had one, an interface that was down has lost it: ip route add default via ROUTER; " +
+			"or restart the host's networking, which interrupts all its connections",
 	},
 	SubnetOverlaps: {
 		Severity: Warning, Title: "the subnet overlaps a route of the host", Cuts: true,
@@ -144,11 +145,13 @@ var hostKinds = map[Code]Kind{
 	SubnetFiltered: {
 		Severity: Warning, Title: "strict rp_filter drops packets from the host's own subnet", Cuts: true,
 		Follows: "the host answers no ARP requests there, so clients cannot reach published ports",
-		Do:      "sysctl -w net.ipv4.conf.all.rp_filter=2, also in /etc/sysctl.d; or allow LAN access in the VPN",
+		Do: "allow LAN access in the VPN; or loosen the filter, which then lets forged source addresses in there: " +
+			"sysctl -w net.ipv4.conf.INTERFACE.rp_filter=2, also in /etc/sysctl.d",
 	},
 	ARPIgnored: {
 		Severity: Note, Title: "the plugin answers ARP requests that the kernel ignores",
 		Follows: "IPv4 between these containers and the host works only while the plugin runs",
-		Do:      "if the host allows it: sysctl -w net.ipv4.conf.all.arp_ignore=1, also in /etc/sysctl.d",
+		Do: "if all interfaces of the host may answer ARP requests from other subnets: " +
+			"sysctl -w net.ipv4.conf.all.arp_ignore=1, also in /etc/sysctl.d",
 	},
 }

@@ -2,6 +2,7 @@ package hostinfo
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -21,7 +22,7 @@ func filteringTable(h *netlink.Handle, link *netlink.LinkAttrs, addrs []netip.Pr
 	}
 	for _, own := range addrs {
 		neighbor := own.Masked().Addr().Next()
-		if neighbor == own.Addr() {
+		for slices.ContainsFunc(addrs, func(a netip.Prefix) bool { return a.Addr() == neighbor }) {
 			neighbor = neighbor.Next()
 		}
 		if !neighbor.Is4() || !own.Contains(neighbor) {

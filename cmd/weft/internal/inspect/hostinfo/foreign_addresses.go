@@ -8,6 +8,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// Addition is an address or a route on a link.
+type Addition struct {
+	Description string
+	// Object and Value name it for the program ip, as in "route" and "default".
+	Object, Value string
+}
+
 // zeroconfBits is the prefix length of the IPv4 link-local address that a DHCP client falls back to (RFC 3927).
 const zeroconfBits = 16
 
@@ -38,8 +45,8 @@ func noteForeignRoute(links []Link, name string, r netlink.Route) {
 	switch {
 	case i < 0:
 	case isDefault:
-		links[i].Foreign = append(links[i].Foreign, "a default route")
+		links[i].Foreign = append(links[i].Foreign, Addition{"a default route", "route", "default"})
 	default:
-		links[i].Foreign = append(links[i].Foreign, "a route to "+to.String())
+		links[i].Foreign = append(links[i].Foreign, Addition{"a route to " + to.String(), "route", to.String()})
 	}
 }

@@ -38,8 +38,12 @@ func TestForeignListsOnlyWhatOthersAddedToOwnLinks(t *testing.T) {
 		if expires := l.Name == "eth0" || l.Name == "wfb1"; l.Lease.IsValid() != expires {
 			t.Errorf("%s has the lease %s", l.Name, l.Lease)
 		}
-		if !slices.Equal(l.Foreign, want[l.Name]) {
-			t.Errorf("%s has %q, want %q", l.Name, l.Foreign, want[l.Name])
+		var got []string
+		for _, added := range l.Foreign {
+			got = append(got, added.Description)
+		}
+		if !slices.Equal(got, want[l.Name]) {
+			t.Errorf("%s has %q, want %q", l.Name, got, want[l.Name])
 		}
 	}
 }

@@ -64,14 +64,15 @@ type Link struct {
 	FilteredBy int
 	// ARPByPlugin is set for a link of weft's with a /32 for which arp_ignore keeps the kernel from replying.
 	ARPByPlugin bool
-	// Foreign describes the addresses and routes that other programs have put on a link of weft's.
-	Foreign []string
+	// Foreign lists the addresses, and then the routes, that other programs have put on a link of weft's.
+	Foreign []Addition
 }
 
 // Route is a route to a subnet, in any table.
 type Route struct {
-	To   netip.Prefix
-	Link string
+	To    netip.Prefix
+	Link  string
+	Table int
 }
 
 // Read describes the host of the calling thread's network namespace. sys is the path of sysfs. If a part cannot be
@@ -146,7 +147,7 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 					x.Lease = ip.Addr()
 				}
 				if x.Ours && foreignAddress(x.Kind, ip, p.Flags) {
-					x.Foreign = append(x.Foreign, "the address "+ip.String())
+					x.Foreign = append(x.Foreign, Addition{"the address " + ip.String(), "address", ip.String()})
 				}
 			}
 		}
@@ -170,11 +171,11 @@ func network(ctx context.Context, sys string) (list []Link, routes, defaults []R
 		case !ok || to.Bits() <= 1: // VPNs override the default route with two /1 routes
 			for _, hop := range append(r.MultiPath, &netlink.NexthopInfo{LinkIndex: r.LinkIndex}) {
 				if link := names[hop.LinkIndex]; link != "" {
-					defaults = append(defaults, Route{defaultPrefix[r.Family], link})
+					defaults = append(defaults, Route{defaultPrefix[r.Family], link, r.Table})
 				}
 			}
 		case to.Bits() >= 8 && !to.Addr().IsLinkLocalUnicast() && !to.Addr().IsMulticast():
-			routes = append(routes, Route{to.Masked(), names[r.LinkIndex]})
+			routes = append(routes, Route{to.Masked(), names[r.LinkIndex], r.Table})
 		}
 	}
 	return list, routes, defaults, nil
