@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -86,7 +87,7 @@ func routerReplacement(t *testing.T, e *harness.Engine) {
 		t.Fatalf("with a new router: %q", refusal)
 	}
 	e.Net(t, "ip", "addr", "add", "192.168.178.2/24", "dev", "lan0")
-	commands := awaitDHCPFinding(t, e, "dhcp-other-subnet")["dhcp-other-subnet"]
+	commands := remedy.Commands(awaitDHCPFinding(t, e, "dhcp-other-subnet")["dhcp-other-subnet"])[0]
 	t.Logf("%s\n%s", refusal, commands)
 	if _, err := e.AsUser("sh", "-c", commands); err != nil {
 		t.Fatal(err)

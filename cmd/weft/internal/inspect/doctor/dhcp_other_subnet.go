@@ -135,7 +135,8 @@ func (f Facts) adviseNewSubnet(p Plugin, n engine.Network, change subnetChange) 
 	line := strings.Join(f.recreateCommands(n, attachments, change.to), " && ")
 	standalone := n.Scope == "local" && n.Labels.ComposeProject == ""
 	if known && standalone && len(manual) == 0 && terminal.Printable(line) == line {
-		return line
+		return "if that server is the LAN's new router, this deletes the network with its reservations, " +
+			"and connects its containers to a new one: " + line
 	}
 	advice := fmt.Sprintf("create the network again with --subnet %s, and then its containers", change.to)
 	if len(manual) > 0 {

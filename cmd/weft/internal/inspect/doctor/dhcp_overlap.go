@@ -49,6 +49,7 @@ func (f Facts) assignedByDHCP(p Plugin, name string) (list []netip.Addr) {
 // overlapFinding is a warning if weft has chosen the address of one of the network's containers, and otherwise a note.
 func (f Facts) overlapFinding(p Plugin, n engine.Network, lease netip.Addr) health.Finding {
 	x := health.DHCPOverlap.Of("network "+n.Name, "the server has assigned %s", lease)
+	x = f.withReplacementCommand(x, n)
 	for _, c := range f.Engine.Containers {
 		for _, e := range c.Endpoints {
 			attached := e.Network == n.ID || e.NetworkName == n.Name

@@ -31,10 +31,13 @@ func checkLostIPAMOptions(f Facts) (list []health.Finding) {
 				continue
 			}
 			version := n.Labels.ComposeVersion
-			if a := f.overlappingLease(p, n); a.IsValid() {
+			if project, dropped := f.droppedDHCP(n); dropped {
+				list = append(list, f.droppedDHCPFinding(project, n))
+			} else if a := f.overlappingLease(p, n); a.IsValid() {
 				list = append(list, f.overlapFinding(p, n, a))
 			} else if compose.DropsIPAMOptions(version) && assignsWholeLAN(p, n) {
-				list = append(list, health.IPAMOptionsDropped.Of("network "+n.Name, "Compose %s", version))
+				finding := health.IPAMOptionsDropped.Of("network "+n.Name, "Compose %s", version)
+				list = append(list, f.withReplacementCommand(finding, n))
 			}
 		}
 	}

@@ -21,8 +21,9 @@ func checkMissingIPv6Leases(f Facts) (list []health.Finding) {
 			}
 			finding := health.IPv6LeaseMissing.Of("container "+c.Name, "on network %s", e.NetworkName).About(c.ID)
 			restart := f.restartAdvice(c.Name).Text("when the DHCPv6 server is back: ")
-			list = append(list, finding.Doing("%s; "+
-				"if the LAN has a new prefix, create the network again with weft network create %s --lan --ipv6", restart, e.NetworkName))
+			n, _ := f.weftNetwork(e.Network)
+			list = append(list, finding.Doing("%s; if the LAN has a new prefix, move the containers to a new network that follows it: %s",
+				restart, f.replacementCommand(n, "--ipv6")))
 		}
 	}
 	return list

@@ -32,6 +32,9 @@ func checkPlugins(f Facts) (list []health.Finding) {
 				if name := cmp.Or(f.container(x.ID), f.containerAt(x.ID), x.Container); name != "" && f.Engine != nil {
 					x = x.RestartingBy(f.restartAdvice(name))
 				}
+				if x.Code == health.IdentityChanged {
+					x.Do = strings.ReplaceAll(x.Do, "weft identity", "weft identity"+f.socketFlag(p))
+				}
 				if x.Code == health.PluginFailed && p.DamagedFile() != "" {
 					x = f.adviseOnDamagedStore(x, p)
 				}

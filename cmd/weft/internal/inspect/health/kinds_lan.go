@@ -25,6 +25,10 @@ const (
 	ParentUnplugged    Code = "parent-unplugged"
 )
 
+// avoidDHCPRange is the remedy for a network that may choose the same addresses as a DHCP server.
+const avoidDHCPRange = "create the network again with --ip-range, outside the DHCP server's range; " +
+	"or, for leases, remove it, and connect its containers to a new one (in Compose, `external: true`): weft network create NAME --lan"
+
 var lanKinds = map[Code]Kind{
 	IdentityChanged: {
 		Severity: Warning, Title: "this host has a new identity for DHCP servers",
@@ -44,7 +48,7 @@ var lanKinds = map[Code]Kind{
 	AddressConflict: {
 		Severity: Error, Title: "a device on the LAN has a container's address",
 		Follows: "clients reach sometimes the container and sometimes the device",
-		Do:      "give the device another address, or the container (--ip, or weft address reserve); then: docker restart CONTAINER",
+		Do:      "give the device another address, or the container (with --ip or a reservation); then: docker restart CONTAINER",
 	},
 	AddressChanged: {
 		Severity: Note, Title: "a container did not get its previous address",
@@ -69,12 +73,12 @@ var lanKinds = map[Code]Kind{
 	IPAMOptionsDropped: {
 		Severity: Note, Title: "a LAN network was created by a version of Compose that drops `ipam: options`",
 		Follows: "weft chooses addresses from the whole subnet, also those that a DHCP server assigns",
-		Do:      "use `weft network create NAME --lan` and `external: true`; or set ip_range, or use Compose 5.5.1 or later",
+		Do:      avoidDHCPRange,
 	},
 	DHCPOverlap: {
 		Severity: Warning, Title: "weft chooses addresses from a whole LAN that has a DHCP server",
 		Follows: "containers have no leases, so the server may give their addresses to other devices",
-		Do:      "replace the network: weft network create NAME --lan, and in Compose `external: true`; or give it a range that the server does not use",
+		Do:      avoidDHCPRange,
 	},
 	DHCPFallback: {
 		Severity: Warning, Title: "containers have addresses of dhcp_fallback",

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -30,20 +30,21 @@ func HypervisorAdvice(vendor string) (string, bool) {
 	return "", false
 }
 
-// Remedy says what to do about a filter behind the parent or bridge of a network. Compose creates its networks itself,
-// so they get no command.
+// Remedy says what to do about a filter behind the parent or bridge of a network. Compose and a swarm create their
+// networks themselves, so these get no command.
 func Remedy(n engine.Network, p Path) string {
 	const allow = "allow the container's addresses in the hypervisor or at the switch port; or "
-	if n.Labels.ComposeProject != "" && n.Options["bridge"] != "" {
+	managed := n.Labels.ComposeProject != "" || n.Scope == "swarm"
+	if managed && n.Options["bridge"] != "" {
 		return allow + "create the network again with -o mode=ipvlan and its bridge as the parent"
 	}
-	if n.Labels.ComposeProject != "" {
+	if managed {
 		return allow + "create the network again with -o mode=ipvlan"
 	}
-	args := []string{"network", "create", n.Name, "--lan", "--parent", p.Link, "-o", "mode=ipvlan"}
-	args = append(args, addressFlags(n, p)...)
-	return allow + fmt.Sprintf("remove the containers and type, with the network's other options: docker network rm %s && %s",
-		n.Name, steps.Line("weft", args...))
+	flags := append([]string{"--parent", p.Link, "-o", "mode=ipvlan"}, addressFlags(n, p)...)
+	return allow + fmt.Sprintf("disconnect the containers, and connect them again after this command, "+
+		"which deletes the network with its reservations and needs its other options added: docker network rm %s && %s",
+		n.Name, netchange.CreateLAN(n, n.Name, flags...))
 }
 
 // addressFlags returns the flags with which a new network assigns the same addresses as one without DHCP.

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"sigs.k8s.io/yaml"
+
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -15,6 +17,8 @@ type Project struct {
 	Override string
 	// Drivers has the driver of each network in Override, by the network's key.
 	Drivers map[string]string
+	// IPAMOptions has the names below `ipam: options` in all files, by the network's key.
+	IPAMOptions map[string][]string
 
 	movedTo []string // the drivers in the files that have lines of weft migrate
 	dir     string
@@ -40,7 +44,7 @@ func FindProject(c engine.ComposeProject) (p Project, ok bool) {
 	if err != nil {
 		return p, false
 	}
-	p = Project{Name: c.Name, Drivers: map[string]string{}, dir: c.Dir, options: o}
+	p = Project{Name: c.Name, Drivers: map[string]string{}, IPAMOptions: map[string][]string{}, dir: c.Dir, options: o}
 	if files.text != "" {
 		p.Override = files.override
 	}
@@ -49,6 +53,7 @@ func FindProject(c engine.ComposeProject) (p Project, ok bool) {
 	}
 	for _, path := range files.withOverride() {
 		text, _ := readFile(path) // The override may not exist.
+		p.addIPAMOptions(text)
 		if isOverride(text) || (userFile{text: text}).marked() {
 			for _, n := range driversIn(text) {
 				p.movedTo = append(p.movedTo, n.Driver)
@@ -56,6 +61,21 @@ func FindProject(c engine.ComposeProject) (p Project, ok bool) {
 		}
 	}
 	return p, true
+}
+
+// addIPAMOptions notes the IPAM options in the text of one file.
+func (p Project) addIPAMOptions(text string) {
+	var file struct {
+		Networks map[string]struct {
+			IPAM struct{ Options map[string]any }
+		}
+	}
+	_ = yaml.Unmarshal([]byte(text), &file) // Compose reports a file that it cannot parse.
+	for key, n := range file.Networks {
+		names := slices.Concat(p.IPAMOptions[key], sortedKeys(n.IPAM.Options))
+		slices.Sort(names)
+		p.IPAMOptions[key] = slices.Compact(names)
+	}
 }
 
 // existingIn returns the absolute paths of those files that exist. A label may name an override that is gone.
