@@ -2,4 +2,149 @@
 
 package e2e
 
-var lanRemedies = []remedySite{}
+import (
+	"slices"
+	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+)
+
+var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedyCase{
+	{
+		finding: "network-cut",
+		setUp:   shell(leasedWeb),
+		fault:   inOrder(allowParentRepairs, shell("ip link set lan0 down")),
+		types:   []string{"ip link set lan0 up"},
+		check:   lanReachesWeb("lan"),
+		undo:    shell("ip route replace default via " + harness.Client4),
+	},
+	{
+		finding: "address-conflict",
+		setUp:   shell("weft network create lan --lan --range 198.51.100.200-209; start web --network lan"),
+		fault:   phoneTakesAddressOfWeb,
+		types:   []string{"docker restart web"},
+		check:   lanReachesWeb("lan"),
+	},
+	{
+		finding: "ipam-options-dropped", when: "and the file asks for DHCP",
+		setUp: inOrder(needsCompose2, composeUp(composeLAN(", options: {dhcp: lan0}")), hasWarning("ipam-options-dropped")),
+		says:  []string{"`net: {external: true, name: shop_net_dhcp}`", "keep only their volumes"},
+		first: shell("sed -i 's/^  net: .*/  net: {external: true, name: shop_net_dhcp}/' docker-compose.yml"),
+		types: []string{"docker network create"},
+		check: inOrder(webHasLease("shop_net_dhcp"), lanReachesWeb("shop_net_dhcp")),
+	},
+	{
+		finding: "ipam-options-dropped", when: "and it does not",
+		setUp: inOrder(needsCompose2, composeUp(composeLAN("")), hasNoWarning),
+		first: shell(`sed -i 's|subnet: |ip_range: 198.51.100.208/28, &|' docker-compose.yml`),
+		types: []string{"docker compose"},
+		check: lanReachesWeb("shop_net"),
+	},
+	{
+		finding: "dhcp-overlap",
+		setUp:   composeUp(composeLAN("")),
+		fault:   shell("ip address add 198.51.100.161/24 dev lan0 valid_lft 3600 preferred_lft 3600"), // the host's own lease
+		first: shell(`docker network disconnect shop_net web; docker network rm shop_net
+			sed -i 's/^  net: .*/  net: {external: true, name: leased}/' docker-compose.yml`),
+		types: []string{"weft network create", "docker"}, fills: []string{"NAME", "leased"},
+		check: webHasLease("leased"),
+		undo:  shell("ip address del 198.51.100.161/24 dev lan0"),
+	},
+	{
+		finding: "dhcp-unavailable", when: "because the server is full",
+		setUp: inOrder(needsNames, routerWithOneAddress, shell("weft network create lan --lan")),
+		// weft releases the lease of a container that has run only once, and briefly.
+		fault: shell("start job --network lan; docker restart job; docker rm -f job"),
+		says:  []string{"check that", "give up the addresses"}, types: []string{"weft address release"},
+		check: inOrder(shell("start web --network lan"), lanReachesWeb("lan")),
+	},
+	{
+		finding: "dhcp-other-subnet",
+		setUp:   shell(leasedWeb),
+		fault: func(u *siteUser) {
+			stopRouter(u)
+			u.dhcp = u.e.LAN.DHCPHome(u.t)
+		},
+		says: []string{"if that server is the LAN's new router", "deletes the network"}, types: []string{"docker network disconnect"},
+		check: inOrder(webHasLease("lan"), lanReachesWeb("lan")),
+	},
+}}}
+
+// leasedWeb starts a container on the README's LAN network.
+const leasedWeb = "weft network create lan --lan; start web --network lan"
+
+// homeLANSite has a host with a static address, on a LAN whose router is its DHCP server.
+func homeLANSite(t *testing.T) site {
+	t.Helper()
+	e, _ := newSwitchedHost(t)
+	return site{hosts: harness.Members{e}, dhcp: e.LAN.DHCPHost(t)}
+}
+
+// composeLAN returns a Compose network for the whole LAN, with additions to its ipam.
+func composeLAN(ipam string) string {
+	return "{driver: weft:latest, driver_opts: {mode: macvlan, parent: lan0}, " +
+		"ipam: {driver: weft:latest, config: [{subnet: " + lan4 + ", gateway: " + harness.Client4 + "}]" + ipam + "}}"
+}
+
+func needsCompose2(u *siteUser) {
+	if _, err := u.tries("docker compose version"); err != nil {
+		u.t.Skip("this engine has Compose 1, which passes `ipam: options` on")
+	}
+}
+
+func needsNames(u *siteUser) {
+	if harness.Suite.Version.Major < 29 {
+		u.t.Skip("earlier engines send no names of containers")
+	}
+}
+
+func hasWarning(code string) step {
+	return func(u *siteUser) {
+		findings, err := u.findings()
+		if !slices.ContainsFunc(findings, func(f doctorFinding) bool { return f.Code == code && f.Severity == "warning" }) {
+			u.t.Errorf("doctor has no warning %s: %+v %v", code, findings, err)
+		}
+	}
+}
+
+func hasNoWarning(u *siteUser) {
+	if err := u.doctorIsContent("", nil); err != nil {
+		u.t.Error(err)
+	}
+}
+
+func lanReachesWeb(network string) step {
+	return func(u *siteUser) { u.e.Sees(u.t, u.e.LAN.Client, u.e.Address(u.t, "web", network)+":80", "web") }
+}
+
+func webHasLease(network string) step {
+	return func(u *siteUser) {
+		place := u.e.PlaceOf(u.t, "web", network)
+		if leases := u.dhcp.Leases(u.t); leases[place.IPAddress] != place.MacAddress {
+			u.t.Errorf("web has %+v, and the router %v", place, leases)
+		}
+	}
+}
+
+// phoneTakesAddressOfWeb plugs in a device that announces the container's address.
+func phoneTakesAddressOfWeb(u *siteUser) {
+	address := u.e.Address(u.t, "web", "lan")
+	phone := u.e.LAN.Station(u.t, "phone", address+"/24")
+	phone.Net(u.t, "busybox", "arping", "-U", "-c", "1", "-I", "lan0", address)
+}
+
+// stopRouter stops the site's DHCP server until the case ends.
+func stopRouter(u *siteUser) {
+	usual := u.dhcp
+	usual.Stop()
+	u.t.Cleanup(func() { usual.Start(u.t) })
+}
+
+func routerWithOneAddress(u *siteUser) {
+	stopRouter(u)
+	u.dhcp = u.e.LAN.DHCP(u.t, "lan0", harness.Client4, "198.51.100.150", "198.51.100.150")
+}
+
+func allowParentRepairs(u *siteUser) {
+	u.e.Allow("repair", 0, 20, "the parent goes down and up")
+}
