@@ -113,9 +113,9 @@ var hostCases = []remedyCase{
 		undo:  shell("ip rule del pref 5270; ip link del vpn0; sysctl -w net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.lan0.rp_filter=0"),
 	},
 	{
-		finding: "arp-ignored",
-		setUp:   shell("sysctl -w net.ipv4.conf.all.arp_ignore=2; weft network create lan --lan --range 198.51.100.200-209; start web --network lan"),
-		says:    []string{"all interfaces"}, types: []string{"sysctl"},
+		finding: "arp-ignored", leaves: unpinnedOnOlderEngines,
+		setUp: shell("sysctl -w net.ipv4.conf.all.arp_ignore=2; weft network create lan --lan --range 198.51.100.200-209; start web --network lan"),
+		says:  []string{"all interfaces"}, types: []string{"sysctl"},
 		check: func(u *siteUser) { u.e.Sees(u.t, u.e.Machine, u.e.Address(u.t, "web", "lan")+":80", "web") },
 		undo:  shell("sysctl -w net.ipv4.conf.all.arp_ignore=0"),
 	},
@@ -139,6 +139,7 @@ var hostCases = []remedyCase{
 		finding: "forwarding-guarded", when: "on a router",
 		setUp: func(u *siteUser) {
 			replacePluginFiles(u.t, u.e, releasetest.Bundle(u.t, releaseWithFixedIPv6Guard))
+			u.runs("ip6tables -P FORWARD ACCEPT") // Docker 20.10 has set DROP.
 			transitHost{u.e}.startWeb(u.t)
 		},
 		fault: func(u *siteUser) { transitHost{u.e}.changeRelease(u.t, "upgrade", harness.Suite.Bundle, "1") },

@@ -11,19 +11,19 @@ import (
 
 var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedyCase{
 	{
-		finding: "network-cut",
-		setUp:   shell(leasedWeb),
-		fault:   inOrder(allowParentRepairs, shell("ip link set lan0 down")),
-		types:   []string{"ip link set lan0 up"},
-		check:   lanReachesWeb("lan"),
-		undo:    shell("ip route replace default via " + harness.Client4),
+		finding: "network-cut", leaves: unpinnedOnOlderEngines,
+		setUp: shell(leasedWeb),
+		fault: inOrder(allowParentRepairs, shell("ip link set lan0 down")),
+		types: []string{"ip link set lan0 up"},
+		check: lanReachesWeb("lan"),
+		undo:  shell("ip route replace default via " + harness.Client4),
 	},
 	{
-		finding: "address-conflict",
-		setUp:   shell("weft network create lan --lan --range 198.51.100.200-209; start web --network lan"),
-		fault:   phoneTakesAddressOfWeb,
-		types:   []string{"docker restart web"},
-		check:   lanReachesWeb("lan"),
+		finding: "address-conflict", leaves: unpinnedOnOlderEngines,
+		setUp: shell("weft network create lan --lan --range 198.51.100.200-209"),
+		fault: webTakesAddressOfPhone,
+		types: []string{"docker restart web"},
+		check: lanReachesWeb("lan"),
 	},
 	{
 		finding: "ipam-options-dropped", when: "and the file asks for DHCP",
@@ -41,9 +41,9 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		check: lanReachesWeb("shop_net"),
 	},
 	{
-		finding: "dhcp-overlap",
-		setUp:   composeUp(composeLAN("")),
-		fault:   shell("ip address add 198.51.100.161/24 dev lan0 valid_lft 3600 preferred_lft 3600"), // the host's own lease
+		finding: "dhcp-overlap", leaves: unpinnedOnOlderEngines,
+		setUp: composeUp(composeLAN("")),
+		fault: shell("ip address add 198.51.100.161/24 dev lan0 valid_lft 3600 preferred_lft 3600"), // the host's own lease
 		first: shell(`docker network disconnect shop_net web; docker network rm shop_net
 			sed -i 's/^  net: .*/  net: {external: true, name: leased}/' docker-compose.yml`),
 		types: []string{"weft network create", "docker"}, fills: []string{"NAME", "leased"},
@@ -59,8 +59,8 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		check: inOrder(shell("start web --network lan"), lanReachesWeb("lan")),
 	},
 	{
-		finding: "dhcp-other-subnet",
-		setUp:   shell(leasedWeb),
+		finding: "dhcp-other-subnet", leaves: unpinnedOnOlderEngines,
+		setUp: shell(leasedWeb),
 		fault: func(u *siteUser) {
 			stopRouter(u)
 			u.dhcp = u.e.LAN.DHCPHome(u.t)
@@ -69,6 +69,9 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		check: inOrder(webHasLease("lan"), lanReachesWeb("lan")),
 	},
 }}}
+
+// unpinnedOnOlderEngines is the warning that every container on a LAN has before Docker 29.
+var unpinnedOnOlderEngines = []string{"address-unpinned"}
 
 // leasedWeb starts a container on the README's LAN network.
 const leasedWeb = "weft network create lan --lan; start web --network lan"
@@ -126,11 +129,13 @@ func webHasLease(network string) step {
 	}
 }
 
-// phoneTakesAddressOfWeb plugs in a device that announces the container's address.
-func phoneTakesAddressOfWeb(u *siteUser) {
-	address := u.e.Address(u.t, "web", "lan")
-	phone := u.e.LAN.Station(u.t, "phone", address+"/24")
-	phone.Net(u.t, "busybox", "arping", "-U", "-c", "1", "-I", "lan0", address)
+// webTakesAddressOfPhone starts a container while the host's cable is pulled, so that weft cannot probe its address.
+func webTakesAddressOfPhone(u *siteUser) {
+	port := "p-" + u.e.Name
+	u.e.LAN.Wire.Net(u.t, "ip", "link", "set", port, "down")
+	u.runs("start web --network lan")
+	u.e.LAN.Station(u.t, "phone", u.e.Address(u.t, "web", "lan")+"/24")
+	u.e.LAN.Wire.Net(u.t, "ip", "link", "set", port, "up")
 }
 
 // stopRouter stops the site's DHCP server until the case ends.
