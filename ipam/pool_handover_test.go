@@ -81,20 +81,20 @@ func TestSecondHostLeavesAddressOfStoppedContainerAfterHandover(t *testing.T) {
 		m := newMemoryCluster()
 		all := []*testHost{newHost(t, "alpha", m), newHost(t, "beta", m)}
 		expect(t, all, `
-			alpha: pool local 10.44.0.0/24 space=blue -> BLUE
-			alpha: addr BLUE for db -> 10.44.0.1/24
+			alpha: pool local 10.44.0.0/16 space=blue -> BLUE
+			alpha: addr BLUE for db -> 10.44.0.1/16
 			alpha: free BLUE 10.44.0.1 -> ok
 			alpha: unpool BLUE -> ok
-			alpha: pool local 10.44.0.0/24 space=blue -> BLUE`)
+			alpha: pool local 10.44.0.0/16 space=blue -> BLUE`)
 		for range 2 {
-			if err := all[0].ShareSavedBindings(t.Context(), "", dividedSubnets); err != nil {
+			if err := all[0].ShareSavedBindings(t.Context(), "", []netip.Prefix{netip.MustParsePrefix("10.44.0.0/16")}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		expect(t, all, `
-			beta: pool local 10.44.0.0/24 space=blue -> BLUE
-			beta: addr BLUE for other -> 10.44.0.2/24
-			alpha: addr BLUE for db -> 10.44.0.1/24
+			beta: pool local 10.44.0.0/16 space=blue -> BLUE
+			beta: addr BLUE for other -> 10.44.0.2/16
+			alpha: addr BLUE for db -> 10.44.0.1/16
 			alpha: unpool BLUE -> ok
 			beta: unpool BLUE -> ok`)
 		nothingLeft(t, all)
