@@ -2,6 +2,7 @@ package engine
 
 import (
 	"maps"
+	"path"
 	"slices"
 	"strings"
 )
@@ -20,13 +21,50 @@ func ComposeProjectOf(labels map[string]string) ComposeProject {
 	if labels[prefix+"oneoff"] != "False" {
 		return ComposeProject{}
 	}
-	isComma := func(r rune) bool { return r == ',' }
+	dir := labels[prefix+"project.working_dir"]
 	return ComposeProject{
 		Name:     labels[prefix+"project"],
-		Dir:      labels[prefix+"project.working_dir"],
-		Files:    strings.FieldsFunc(labels[prefix+"project.config_files"], isComma),
-		EnvFiles: strings.FieldsFunc(labels[prefix+"project.environment_file"], isComma),
+		Dir:      dir,
+		Files:    SplitComposePaths(labels[prefix+"project.config_files"], dir),
+		EnvFiles: SplitComposePaths(labels[prefix+"project.environment_file"], dir),
 	}
+}
+
+// SplitComposePaths splits a label in which Compose has joined paths with commas. It does not escape the commas within
+// a path. dir is the project's directory.
+//
+// Upstream: Compose 2.40.3: cmd/compose/compose.go, ToProject.
+func SplitComposePaths(list, dir string) (paths []string) {
+	for list != "" {
+		end := firstPathLength(list, dir)
+		if end > 0 {
+			paths = append(paths, list[:end])
+		}
+		list = strings.TrimPrefix(list[end:], ",")
+	}
+	return paths
+}
+
+func firstPathLength(list, dir string) int {
+	start := 0
+	if strings.HasPrefix(list, dir+"/") {
+		start = len(dir)
+	}
+	for i := start; i < len(list); i++ {
+		if list[i] == ',' && separatesPaths(list[:i], list[i+1:]) {
+			return i
+		}
+	}
+	return len(list)
+}
+
+// separatesPaths reports whether a comma between two texts ends a path. Only Compose 1 writes relative paths.
+func separatesPaths(before, after string) bool {
+	hasExtension := func(extension string) bool { return strings.HasSuffix(before, extension) }
+	if path.IsAbs(after) || slices.ContainsFunc([]string{".yaml", ".yml", ".json", ".env"}, hasExtension) {
+		return true
+	}
+	return !path.IsAbs(before) && !strings.HasPrefix(after, " ")
 }
 
 // ComposeProjects returns the projects that have containers, sorted by name. If the containers of a project differ,

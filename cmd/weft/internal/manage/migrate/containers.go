@@ -19,6 +19,11 @@ type image struct {
 
 func composeLabel(c engine.Container, key string) string { return c.Config.Labels[labelPrefix+key] }
 
+// composePaths returns the paths in a container's label.
+func composePaths(c engine.Container, key string) []string {
+	return engine.SplitComposePaths(composeLabel(c, key), composeLabel(c, "project.working_dir"))
+}
+
 // replicaOf identifies a container of a project, also after it was recreated.
 func replicaOf(c engine.Container) string {
 	return c.Service + "-" + composeLabel(c, "container-number")

@@ -255,7 +255,7 @@ func (p *Plan) noteLinkedFiles() {
 func (p *Plan) projectsWithSameFiles() map[string]string {
 	shared := map[string]string{}
 	for _, c := range p.others {
-		for path := range strings.SplitSeq(composeLabel(c, "project.config_files"), ",") {
+		for _, path := range composePaths(c, "project.config_files") {
 			if !filepath.IsAbs(path) {
 				path = filepath.Join(composeLabel(c, "project.working_dir"), path)
 			}

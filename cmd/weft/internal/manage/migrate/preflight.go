@@ -35,8 +35,8 @@ func (p *Plan) checkOrigin() error {
 		if exists(dir) && !p.startedHere(c) {
 			return fmt.Errorf("container %s was started in %s; type: %s", c.Name, dir, p.commandFor(c))
 		}
-		for file := range strings.SplitSeq(composeLabel(c, "project.config_files"), ",") {
-			if file != "" && !filepath.IsAbs(file) {
+		for _, file := range composePaths(c, "project.config_files") {
+			if !filepath.IsAbs(file) {
 				file = filepath.Join(dir, file)
 			}
 			if exists(file) && !slices.Contains(known, filepath.Base(file)) {
@@ -54,7 +54,11 @@ func (p *Plan) startedHere(c engine.Container) bool {
 // checkWorkingDir refuses a container that was started from the project's file, but with another --project-directory.
 func (p *Plan) checkWorkingDir(c engine.Container) error {
 	dir := composeLabel(c, "project.working_dir")
-	first, _, _ := strings.Cut(composeLabel(c, "project.config_files"), ",")
+	files := composePaths(c, "project.config_files")
+	if len(files) == 0 {
+		return nil
+	}
+	first := files[0]
 	sameProject := p.options.Project == "" || p.options.Project == composeLabel(c, "project")
 	if !sameProject || !exists(dir) || p.startedHere(c) || !sameFile(first, p.files.base[0]) {
 		return nil

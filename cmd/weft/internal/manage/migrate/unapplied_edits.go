@@ -60,7 +60,7 @@ func (p *Plan) omittedEnvFile(c engine.Container) string {
 	if len(p.options.envFiles()) > 0 {
 		return ""
 	}
-	for file := range strings.SplitSeq(composeLabel(c, "project.environment_file"), ",") {
+	for _, file := range composePaths(c, "project.environment_file") {
 		if exists(file) && !sameFile(file, p.files.dotEnv) && !sameFile(file, ".env") {
 			return file
 		}
