@@ -48,6 +48,23 @@ func (p program) engineNames(ctx context.Context, needed bool) (networks, contai
 	return networks, containers, nil
 }
 
+// networkWord returns the word by which commands find a network. That is its ID if its name would need quotes, because
+// engineNames has no such names.
+func (p program) networkWord(ctx context.Context, word string) string {
+	if engine.IsShellSafe(word) {
+		return word
+	}
+	e, err := p.queryEngine(ctx)
+	if err != nil {
+		return word // The command's own query reports that.
+	}
+	at := slices.IndexFunc(e.Networks, func(n engine.Network) bool { return n.HasName(word) })
+	if at < 0 {
+		return word
+	}
+	return e.Networks[at].ID
+}
+
 // needsNames reports whether one of the words may be a name, rather than one of the IDs. A short word such as db can be
 // both a name and the beginning of another network's ID.
 func needsNames(words, ids []string) bool {

@@ -45,7 +45,7 @@ func (p program) findNetwork(ctx context.Context, find func() (string, error), w
 	if word == "" {
 		return socket, n, usageErrorf("the network's name is empty; see weft status networks")
 	}
-	n, err = onlyNetwork(h.Networks, word, networkMatches)
+	n, err = onlyNetwork(h.Networks, p.networkWord(ctx, word), networkMatches)
 	return socket, n, err
 }
 

@@ -28,7 +28,7 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	if err != nil {
 		return err
 	}
-	n, err := onlyNetwork(list, word, matrix.Network.Is)
+	n, err := onlyNetwork(list, p.networkWord(ctx, word), matrix.Network.Is)
 	if err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ func (p program) showStatus(ctx context.Context, sockets []string, v statusView)
 		}
 		if err == nil {
 			h.SetNames(networks, containers)
-			h, err = h.Only(v.filters)
+			h, err = h.Only(p.withNetworkWords(ctx, v.filters))
 		}
 		if err == nil && text {
 			err = p.printStatus(h, v.Form)
@@ -153,6 +153,17 @@ func filtersByName(filter string) bool {
 	key, value, _ := strings.Cut(filter, "=")
 	isID := len(value) >= shortIDLength && strings.Trim(value, "0123456789abcdef") == ""
 	return (key == "network" || key == "container") && !isID
+}
+
+// withNetworkWords returns the filters with the words by which commands find their networks.
+func (p program) withNetworkWords(ctx context.Context, filters []string) (list []string) {
+	for _, filter := range filters {
+		if name, ok := strings.CutPrefix(filter, "network="); ok {
+			filter = "network=" + p.networkWord(ctx, name)
+		}
+		list = append(list, filter)
+	}
+	return list
 }
 
 // pluginTitle returns a plugin's name in Docker and its instance name, or the socket if both are unknown.

@@ -53,6 +53,8 @@ type Network struct {
 		MovedAddresses string `json:"weft.migrate.addresses,omitempty"`
 	}
 	Settings
+
+	unsafeName string // unsafeName is Docker's name for the network if Name has its short ID instead.
 }
 
 // Settings holds the settings with which a network was created.
@@ -127,8 +129,8 @@ func fetchSnapshot(ctx context.Context, socket string, most int64) (*Engine, err
 	if e.Networks, err = getList[Network](ctx, e, "/networks"); err != nil {
 		return nil, err
 	}
-	for i, n := range e.Networks {
-		e.Networks[i].Name = shellSafeName(n.Name, n.ID)
+	for i := range e.Networks {
+		e.Networks[i].useShellSafeName()
 	}
 	list, err := getList[struct {
 		containerSummary
@@ -148,7 +150,7 @@ func fetchSnapshot(ctx context.Context, socket string, most int64) (*Engine, err
 			Service:    item.Labels[composeServiceLabel],
 			Project:    ComposeProjectOf(item.Labels),
 		}
-		useShellSafeNames(c.Endpoints)
+		e.useShellSafeNames(c.Endpoints)
 		e.Containers = append(e.Containers, c)
 	}
 	return e, nil
@@ -163,25 +165,10 @@ func (e *Engine) MarshalJSON() ([]byte, error) {
 	return json.Marshal(map[string]any{"Version": e.Version, "Networks": e.Networks, "Containers": containers})
 }
 
-func useShellSafeNames(endpoints []Endpoint) {
-	for i, e := range endpoints {
-		endpoints[i].NetworkName = shellSafeName(e.NetworkName, e.Network)
-	}
-}
-
-// shellSafeName returns a network's name, or its short ID if the name is not safe as one word in a suggested
-// command. Docker allows any name.
-func shellSafeName(name, id string) string {
-	if strings.Trim(name, "-_.0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ") == "" && !strings.HasPrefix(name, "-") {
-		return name
-	}
-	return id[:min(len(id), 12)]
-}
-
 // Inspect returns all details of a container, or [ErrNotFound]. Its networks are named as in the snapshot.
 func (e *Engine) Inspect(ctx context.Context, container string) (c Container, err error) {
 	err = e.get(ctx, "/containers/"+url.PathEscape(container)+"/json", &c)
-	useShellSafeNames(c.Endpoints)
+	e.useShellSafeNames(c.Endpoints)
 	return c, err
 }
 

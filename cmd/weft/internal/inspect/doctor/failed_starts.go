@@ -24,7 +24,7 @@ func (f Facts) isWeft(driver string) bool {
 func (f Facts) weftNetwork(nameOrID string) (n engine.Network, ok bool) {
 	const shortID = 12
 	i := slices.IndexFunc(f.Engine.Networks, func(n engine.Network) bool {
-		return n.Name == nameOrID || len(nameOrID) >= shortID && strings.HasPrefix(n.ID, nameOrID)
+		return n.HasName(nameOrID) || len(nameOrID) >= shortID && strings.HasPrefix(n.ID, nameOrID)
 	})
 	if i < 0 {
 		return n, false

@@ -54,13 +54,13 @@ func (p *Plan) chooseJobs(ctx context.Context) error {
 // chooseNetworks returns the selected networks whose addresses weft assigns, with their names.
 func (p *Plan) chooseNetworks() (list []status.Network, err error) {
 	o := p.options
-	isName := slices.ContainsFunc(o.Engine.Networks, func(n engine.Network) bool { return n.Name == o.Network })
+	isName := slices.ContainsFunc(o.Engine.Networks, func(n engine.Network) bool { return n.HasName(o.Network) })
 	for _, n := range o.Engine.Networks {
 		at := slices.IndexFunc(o.Networks, func(own status.Network) bool { return own.ID == n.ID })
-		selected := n.Name == o.Network || !isName && strings.HasPrefix(n.ID, o.Network)
+		selected := n.HasName(o.Network) || !isName && strings.HasPrefix(n.ID, o.Network)
 		if at >= 0 && selected && n.IPAM.Driver != "default" && n.Scope == "local" {
 			own := o.Networks[at]
-			own.Name = n.Name
+			own.Name = n.DockerName()
 			list = append(list, own)
 		}
 	}
@@ -157,7 +157,7 @@ func (p *Plan) planPins(ctx context.Context, c engine.Container, networks []stat
 }
 
 func (p *Plan) isLAN(network string) bool {
-	return slices.ContainsFunc(p.options.Engine.Networks, func(n engine.Network) bool { return n.Name == network && p.options.LANs[n.ID] })
+	return slices.ContainsFunc(p.options.Engine.Networks, func(n engine.Network) bool { return n.HasName(network) && p.options.LANs[n.ID] })
 }
 
 // noteOlderPins names the other pins that were made for the same name, as before a docker rm. They never expire.

@@ -26,7 +26,7 @@ func (p *Plan) inspectNamed(ctx context.Context) ([]engine.Container, error) {
 // notContainer returns the error for an argument that names no container.
 func (p *Plan) notContainer(word string) error {
 	o := p.options
-	if slices.ContainsFunc(o.Engine.Networks, func(n engine.Network) bool { return n.Name == word }) {
+	if slices.ContainsFunc(o.Engine.Networks, func(n engine.Network) bool { return n.HasName(word) }) {
 		o.Network, o.Containers = word, nil
 		return fmt.Errorf("%s: a network, not a container; type: %s%s", word, o.Sudo, steps.Line("weft", o.args(o.Undo)...))
 	}
