@@ -100,10 +100,14 @@ func (d *Driver) parseEndpoint(req plugin.CreateEndpointRequest) (r endpointRequ
 		return r, err
 	}
 	r.rec, r.options, err = request.Endpoint(r.netRec, r.n.traits, req)
-	if err == nil {
-		r.name = d.requestedBy(r.netRec, r.rec)
+	if err != nil {
+		return r, err
 	}
-	return r, err
+	if err := d.checkRates(r.netRec, r.options.Rates); err != nil {
+		return r, err
+	}
+	r.name = d.requestedBy(r.netRec, r.rec)
+	return r, nil
 }
 
 // prepareAddresses probes the LAN for the addresses of a new endpoint, in case they come from an IPAM that does not

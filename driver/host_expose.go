@@ -46,6 +46,9 @@ func (d *Driver) hostEndpointLocked(ctx context.Context, n *network, addrs []net
 	if err := conflict.Exposed(n.rec, n.traits); err != nil {
 		return e, err
 	}
+	if err := d.checkHostIsNoGateway(n.rec); err != nil {
+		return e, err
+	}
 	if err := d.checkHostMayJoin(n.rec); err != nil {
 		return e, err
 	}

@@ -39,7 +39,7 @@ func (d *Driver) precheckPortsLocked(ctx context.Context, r endpointRequest) err
 	if errors.Is(err, datapath.ErrPortInUse) && d.besideOtherInstance(ctx) {
 		return nil // That plugin may hold the port for this very container.
 	}
-	return err
+	return r.n.adviseOnTakenPort(err)
 }
 
 // besideOtherInstance reports whether another weft has links on this host.

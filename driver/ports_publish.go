@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // releasePorts frees ports that no record contains, and returns cause joined with any further error.
@@ -37,6 +38,15 @@ func (n *network) portWishesLocked(e record.Endpoint, portMap publish.Map) ([]pu
 	return wishes, err
 }
 
+// adviseOnTakenPort puts the usual cure before the error about a LAN container's host port. Docker's macvlan ignores -p,
+// so containers that come from there often have the same one.
+func (n *network) adviseOnTakenPort(err error) error {
+	if n.traits.LAN == "" || !errors.Is(err, datapath.ErrPortTaken) {
+		return err
+	}
+	return fmt.Errorf("%s, because it answers at its own address; remove -p (Compose: ports), or else resolve this: %w", remedy.NeedsNoPorts, err)
+}
+
 // publishPortsLocked publishes a container's ports on the endpoint that now has the container's default route.
 // The caller holds e.mu.
 func (d *Driver) publishPortsLocked(ctx context.Context, n *network, e *endpoint, portMap publish.Map) error {
@@ -56,7 +66,7 @@ func (d *Driver) publishPortsLocked(ctx context.Context, n *network, e *endpoint
 	given, added := publish.Split(e.rec.Ports)
 	ports, err := publish.Choose(ctx, d.reserve, given, wishes)
 	if err != nil {
-		return d.releasePorts(ctx, ports, err)
+		return d.releasePorts(ctx, ports, n.adviseOnTakenPort(err))
 	}
 	if !e.rec.Programmed {
 		for _, line := range publish.Routed(wishes) {

@@ -12,7 +12,6 @@ import (
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/swarm"
 )
 
@@ -160,11 +159,6 @@ func Exposed(n record.Network, t mode.Traits) error {
 	case swarm.IsNetwork(n.ID):
 		return errors.New("a swarm removes its network from a host with the last container there, and would take the host's address with it; " +
 			"use a network created on this host")
-	case n.Options.Egress == record.EgressDriver:
-		return errors.New("with egress=driver, the host has the gateway's address on the network; " + remedy.SetOption(n.ID, "egress=engine"))
-	case n.Options.DNS:
-		return errors.New("with dns=true, the host answers DNS at the gateway's address, and has no other on the network; " +
-			remedy.SetOption(n.ID, "dns=false"))
 	}
 	return nil
 }

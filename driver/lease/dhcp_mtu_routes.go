@@ -11,7 +11,6 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/remedy"
 )
 
 // Settings are what a DHCP server sent with an address. They are untrusted: any device on the LAN may act as the
@@ -34,8 +33,8 @@ var unroutable = []netip.Prefix{
 
 // ApplyMTU applies the server's MTU if the user set none and the parent supports it. Otherwise it returns the reason,
 // if that is worth reporting. On a bridge, it applies no MTU: a bridge has the lowest MTU of its ports, so the host
-// would get the lower MTU too.
-func ApplyMTU(n record.Network, e *record.Endpoint, mtu int, onParent bool) (note string) {
+// would get the lower MTU too. advise says how to give the network options.
+func ApplyMTU(n record.Network, e *record.Endpoint, mtu int, onParent bool, advise func(record.Network, ...string) string) (note string) {
 	least, _ := n.LeastMTU()
 	switch {
 	case mtu == 0 || n.Options.MTU != 0 || mtu >= n.MTU:
@@ -43,7 +42,7 @@ func ApplyMTU(n record.Network, e *record.Endpoint, mtu int, onParent bool) (not
 	case mtu < least:
 		return fmt.Sprintf("MTU %d is below the %d that every device supports", mtu, least)
 	case !onParent:
-		advice := remedy.SetOption(n.ID, fmt.Sprintf("mtu=%d", mtu))
+		advice := advise(n, fmt.Sprintf("mtu=%d", mtu))
 		return fmt.Sprintf("MTU %d would also apply to the bridge, and so to the host; to use it, %s", mtu, advice)
 	}
 	e.MTU = mtu

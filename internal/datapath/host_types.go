@@ -9,6 +9,9 @@ import (
 // ErrAbsent is wrapped by the errors about a link that does not exist.
 var ErrAbsent = errors.New("does not exist")
 
+// ErrPortTaken is wrapped by the errors about a host port that weft or another program holds.
+var ErrPortTaken = errors.New("in use")
+
 // ErrPortInUse is wrapped by the errors about a host port that a program other than weft holds.
 var ErrPortInUse = errors.New("in use by another program")
 

@@ -1,15 +1,28 @@
 package remedy
 
 import (
+	"strings"
+
 	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// SetOption returns the plugin's advice to give a network an option, which must need no quotes. The plugin knows
-// neither the network's name nor whether Compose owns it; the command then prints the lines for the file.
-func SetOption(networkID, option string) string {
+// NeedsNoPorts begins the error about a LAN container whose host port is taken.
+const NeedsNoPorts = "a LAN container needs no -p"
+
+// SetOption returns the plugin's advice to give a network options, which must need no quotes. The plugin knows neither
+// the network's name nor whether Compose owns it, so the advice covers both.
+func SetOption(networkID string, options ...string) string {
 	if swarm.IsNetwork(networkID) {
-		return "create the network again with -o " + option
+		return RecreateWith(options...)
 	}
-	return "type: weft network update " + terminal.Short(networkID) + " -o " + option
+	return "set " + strings.Join(options, " and ") + " in the network's driver_opts if Compose has created it, " +
+		"or else type: weft network update " + terminal.Short(networkID) + optionFlags(options)
 }
+
+// RecreateWith is [SetOption] for a network that weft network update refuses.
+func RecreateWith(options ...string) string {
+	return "create the network again with" + optionFlags(options)
+}
+
+func optionFlags(options []string) string { return " -o " + strings.Join(options, " -o ") }

@@ -55,7 +55,7 @@ func (s *Sockets) reserveLocked(ctx context.Context, r datapath.PortRequest) (ui
 		if err == nil {
 			return uint16(port), bound, nil
 		}
-		if !errors.Is(err, errTaken) || r.First == r.Last {
+		if !errors.Is(err, datapath.ErrPortTaken) || r.First == r.Last {
 			return 0, nil, err
 		}
 	}
@@ -115,7 +115,7 @@ func (s *Sockets) chooseLocked(ctx context.Context, r datapath.PortRequest) (uin
 		if err == nil {
 			return port, bound, nil
 		}
-		if !errors.Is(err, errTaken) {
+		if !errors.Is(err, datapath.ErrPortTaken) {
 			return 0, nil, err
 		}
 	}

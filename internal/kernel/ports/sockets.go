@@ -25,9 +25,6 @@ import (
 // maxPortTries limits how many ephemeral ports are tried to find one that is free on every address of a request.
 const maxPortTries = 32
 
-// errTaken marks a port that is in use, the only reason to try the next one.
-var errTaken = errors.New("in use")
-
 // hostPort is one port of one address of the host.
 type hostPort struct {
 	proto datapath.Proto
@@ -315,7 +312,7 @@ func (s *Sockets) dropLocked(ctx context.Context, ports ...hostPort) (err error)
 	return err
 }
 
-// takenError says who has the port. It matches errTaken, and datapath.ErrPortInUse if that is another program.
+// takenError says who has the port. It matches datapath.ErrPortTaken, and for another program datapath.ErrPortInUse.
 type takenError struct {
 	text    string
 	foreign bool
@@ -324,7 +321,7 @@ type takenError struct {
 func (e *takenError) Error() string { return e.text }
 
 func (e *takenError) Is(target error) bool {
-	return target == errTaken || e.foreign && target == datapath.ErrPortInUse
+	return target == datapath.ErrPortTaken || e.foreign && target == datapath.ErrPortInUse
 }
 
 // conflictLocked returns an error if weft itself holds the port, or holds it on an overlapping
