@@ -54,15 +54,19 @@ func (p program) networkWord(ctx context.Context, word string) string {
 	if engine.IsShellSafe(word) {
 		return word
 	}
+	return cmp.Or(p.engineNetwork(ctx, word).ID, word)
+}
+
+// engineNetwork returns Docker's network with a name, or the zero value.
+func (p program) engineNetwork(ctx context.Context, name string) (n engine.Network) {
 	e, err := p.queryEngine(ctx)
 	if err != nil {
-		return word // The command's own query reports that.
+		return n // The command's own query reports that.
 	}
-	at := slices.IndexFunc(e.Networks, func(n engine.Network) bool { return n.HasName(word) })
-	if at < 0 {
-		return word
+	if at := slices.IndexFunc(e.Networks, func(n engine.Network) bool { return n.HasName(name) }); at >= 0 {
+		return e.Networks[at]
 	}
-	return e.Networks[at].ID
+	return n
 }
 
 // needsNames reports whether one of the words may be a name, rather than one of the IDs. A short word such as db can be

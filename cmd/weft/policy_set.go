@@ -33,9 +33,9 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 		return err
 	}
 	was := n.Policy
-	req := daemon.PolicyRequest{Network: n.ID, Policy: text}
-	if n.Name != terminal.Short(n.ID) { // The ID stands in for a name that is unsafe in a shell.
-		req.Name = n.Name
+	req := daemon.PolicyRequest{Network: n.ID, Policy: text, Name: n.Name}
+	if n.Name == terminal.Short(n.ID) { // The ID stands in for a name that is unsafe in a shell.
+		req.Name = p.engineNetwork(ctx, n.Name).DockerName()
 	}
 	if list, err = p.policies(ctx, find, req); err != nil {
 		return err

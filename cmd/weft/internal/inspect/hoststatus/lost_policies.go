@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/terminal"
 )
 
 // MatchLostPolicies assigns the policies of removed networks to the networks with the same names. The plugin can only
@@ -11,17 +13,23 @@ import (
 func (d *Host) MatchLostPolicies(names map[string]string) {
 	d.Networks = slices.Clone(d.Networks) // Copies of a Host share its lists.
 	d.KeptPorts = slices.Clone(d.KeptPorts)
-	for i := range d.Networks {
-		if name := names[d.Networks[i].ID]; name != "" {
+	for i, n := range d.Networks {
+		if name := names[n.ID]; isComparable(name, n.ID, n.LostPolicyOf) {
 			d.matchLostPolicy(&d.Networks[i], name)
 		}
 	}
 	for i, k := range d.KeptPorts {
 		name := names[k.Network]
-		if k.LostPolicyOf != "" && name != "" && name != k.LostPolicyOf {
+		if k.LostPolicyOf != "" && isComparable(name, k.Network, k.LostPolicyOf) && name != k.LostPolicyOf {
 			d.KeptPorts[i].Network = ""
 		}
 	}
+}
+
+// isComparable reports whether a network's name shows if it has replaced the owner of a lost policy. It does not if both
+// names need quotes, because the network's ID then stands in for its name.
+func isComparable(name, id, owner string) bool {
+	return name != "" && (name != terminal.Short(id) || engine.IsShellSafe(owner))
 }
 
 func (d *Host) matchLostPolicy(n *status.Network, name string) {
