@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // followDoctor runs the docker command that weft doctor advises in a finding about a container.
@@ -23,7 +24,7 @@ func followDoctor(t *testing.T, e *harness.Engine, code, container string) {
 	}
 	for _, f := range report.Findings {
 		if f.Code == code && f.Subject == "container "+container {
-			e.Must(t, strings.Fields(strings.TrimPrefix(f.Do, "docker "))...)
+			e.Must(t, strings.Fields(strings.TrimPrefix(remedy.Commands(f.Do)[0], "docker "))...)
 			return
 		}
 	}

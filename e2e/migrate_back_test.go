@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 func TestMigrateHasWaysBack(t *testing.T) {
@@ -20,7 +21,7 @@ func TestMigrateHasWaysBack(t *testing.T) {
 	})
 }
 
-// projectFindings returns the remedies of doctor's findings about Compose projects, by code.
+// projectFindings returns the commands of doctor's findings about Compose projects, by code.
 func (u advisee) projectFindings() map[string]string {
 	u.t.Helper()
 	out, _ := u.shell("weft doctor --json") // The exit code may report a missing kernel feature.
@@ -31,7 +32,7 @@ func (u advisee) projectFindings() map[string]string {
 	remedies := map[string]string{}
 	for _, f := range report.Findings {
 		if strings.HasPrefix(f.Code, "project-") {
-			remedies[f.Code] = f.Do
+			remedies[f.Code] = remedy.Commands(f.Do)[0]
 		}
 	}
 	return remedies

@@ -163,7 +163,7 @@ func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 	e.Must(t, "network", "create", "-d", harness.Driver, "--subnet", "10.202.0.0/24", "wide")
 	e.Must(t, "network", "connect", "wide", "web")
 	e.Must(t, "network", "disconnect", "shop", "web")
-	says(w, "status", "to open it here: weft publish web 8080:80/tcp")
+	says(w, "status", "this network admits: weft publish web 8080:80/tcp")
 	reaches(w, "on a network without a policy", "host:8080", "refused")
 	down()
 	e.Must(t, "network", "rm", "wide")

@@ -13,6 +13,7 @@ type ComposeProject struct {
 	Dir      string   `json:"dir"`
 	Files    []string `json:"files"`              // Files are absolute, or relative to Dir.
 	EnvFiles []string `json:"envFiles,omitempty"` // EnvFiles are too.
+	Version  string   `json:"-"`                  // Version is that of Compose.
 }
 
 // ComposeProjectOf reads a container's labels. It returns the zero value unless the container is a service's replica.
@@ -27,6 +28,7 @@ func ComposeProjectOf(labels map[string]string) ComposeProject {
 		Dir:      dir,
 		Files:    SplitComposePaths(labels[prefix+"project.config_files"], dir),
 		EnvFiles: SplitComposePaths(labels[prefix+"project.environment_file"], dir),
+		Version:  labels[prefix+"version"],
 	}
 }
 
@@ -47,7 +49,7 @@ func SplitComposePaths(list, dir string) (paths []string) {
 
 func firstPathLength(list, dir string) int {
 	start := 0
-	if strings.HasPrefix(list, dir+"/") {
+	if rest, ok := strings.CutPrefix(list, dir); ok && path.IsAbs(rest) {
 		start = len(dir)
 	}
 	for i := start; i < len(list); i++ {

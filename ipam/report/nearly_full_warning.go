@@ -31,10 +31,10 @@ func warning(p pool, unleased int) (what, remedy string) {
 		}
 		if id.Sub.IsValid() {
 			return fmt.Sprintf("%d of %s addresses of --ip-range %s are in use", used, size, id.RangeText()),
-				"create the network again with a larger --ip-range, or free unused addresses: weft address release --stranded"
+				"set --ip for new containers, or create the network again with a larger --ip-range"
 		}
 		return fmt.Sprintf("%d of %s addresses are in use", used, size),
-			"create another network, or free unused addresses: weft address release --stranded"
+			"create another network for new containers"
 	}
 	return "", ""
 }

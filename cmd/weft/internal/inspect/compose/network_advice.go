@@ -67,9 +67,10 @@ func FlagsAsYAML(clause string) string {
 // volumes, if Compose is known to replace a changed network by itself.
 func RecreateAdvice(version string) string {
 	if atLeast(version, 2, 40, 0) {
-		return "then run docker compose up -d --force-recreate"
+		return "save the files that containers have outside of volumes, which will be deleted, then run docker compose up -d --force-recreate"
 	}
-	return fmt.Sprintf("save the data of anonymous volumes, which will start empty, then run %s down && %[1]s up -d", Program(version))
+	return fmt.Sprintf("save the files that containers have in anonymous volumes or outside of volumes, which will be deleted, "+
+		"then run %s down && %[1]s up -d", Program(version))
 }
 
 // Program returns the command of a version of Compose.

@@ -22,7 +22,7 @@ var checks = []func(Facts) []health.Finding{
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers, checkDisplacedContainers,
 	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads, checkMACFilters, checkNewRouters,
-	checkNetworkManagers, checkForeignAddresses,
+	checkNetworkManagers, checkForeignAddresses, checkRemovedNetworks,
 	checkDisabledSwarmPlugin, checkSwarmSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,
 }
 

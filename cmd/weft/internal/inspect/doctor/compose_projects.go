@@ -83,7 +83,7 @@ func (f Facts) fallenBack(p Project) (names []string) {
 // checkProjects finds the Compose projects whose networks Compose has replaced by itself.
 func checkProjects(f Facts) (list []health.Finding) {
 	for _, p := range f.Projects {
-		repair := f.repairCommand(p)
+		repair := f.repairAdvice(p)
 		if networks := f.fallenBack(p); len(networks) > 0 {
 			finding := health.ProjectFellBack.Of("project "+p.Name, "%s, created without %s", strings.Join(networks, ", "), p.Override)
 			list = append(list, finding.Doing("%s", repair))
@@ -95,12 +95,12 @@ func checkProjects(f Facts) (list []health.Finding) {
 	return list
 }
 
-// repairCommand returns the command that gives a project's containers their networks and names again. That is weft
+// repairAdvice has the command that gives a project's containers their networks and names again. That is weft
 // migrate only for a project that it has moved: in any other, it would move the networks that the user left to Docker.
-func (f Facts) repairCommand(p Project) string {
+func (f Facts) repairAdvice(p Project) string {
 	plugin := f.migratedTo(p)
 	if plugin == "" && p.Override == "" {
-		return p.ComposeCommand(compose.Program(f.composeVersion(p)), "up", "-d", "--force-recreate")
+		return f.recreateAdvice(p, func(c engine.Container) bool { return slices.Contains(p.Nameless, c.Name) })
 	}
 	var flags []string
 	if plugin != "" && plugin != "weft" {
@@ -110,7 +110,33 @@ func (f Facts) repairCommand(p Project) string {
 	if len(p.Stopped) > 0 {
 		command += " && docker start " + strings.Join(p.Stopped, " ")
 	}
-	return command
+	return recreateLead + command
+}
+
+// recreateLead precedes a command that creates containers again.
+const recreateLead = "save the files that containers have outside of volumes, which will be deleted, then type: "
+
+// recreateAdvice has the command that recreates the services of the affected containers. It includes their sidecars,
+// which would stay in the old network namespaces.
+func (f Facts) recreateAdvice(p Project, isAffected func(engine.Container) bool) string {
+	var services []string
+	for _, c := range f.Engine.Containers {
+		if owner, found := f.namespaceOwner(c); found && c.Project.Name == p.Name && isAffected(owner) {
+			services = append(services, c.Service)
+		}
+	}
+	slices.Sort(services)
+	args := append([]string{"up", "-d", "--force-recreate"}, slices.Compact(services)...)
+	return recreateLead + p.ComposeCommand(compose.Program(f.composeVersion(p)), args...)
+}
+
+// projectOf returns a container's Compose project, if its files are on this host.
+func (f Facts) projectOf(c engine.Container) (p Project, found bool) {
+	at := slices.IndexFunc(f.Projects, func(p Project) bool { return p.Name == c.Project.Name })
+	if at < 0 {
+		return p, false
+	}
+	return f.Projects[at], true
 }
 
 // migratedTo returns the name of the plugin to which weft migrate has moved a project, or "".
@@ -123,11 +149,16 @@ func (f Facts) migratedTo(p Project) string {
 	return ""
 }
 
-// composeVersion returns the version of Compose that created a project's networks, or "".
+// composeVersion returns the version of Compose that created a project's networks, or else its containers, or "".
 func (f Facts) composeVersion(p Project) string {
 	for _, n := range f.Engine.Networks {
 		if n.Labels.ComposeProject == p.Name {
 			return n.Labels.ComposeVersion
+		}
+	}
+	for _, c := range f.Engine.Containers {
+		if c.Project.Name == p.Name {
+			return c.Project.Version
 		}
 	}
 	return ""

@@ -22,7 +22,7 @@ func checkDisplacedContainers(f Facts) (list []health.Finding) {
 			}
 			c := f.Engine.Containers[at]
 			finding := health.AddressDisplaced.Of("container "+c.Name, "%s went to %s", d.Address, d.By).About(c.ID)
-			finding = finding.Doing("`docker start %s`, or `docker rm %[1]s` if you no longer need it", c.Name)
+			finding = finding.Doing("docker start %s; or, to delete it with its files outside of volumes: docker rm %[1]s", c.Name)
 			if requestsAddress(c, d.Address) {
 				finding.Follows = "it has that address as --ip, and cannot start while the other has it"
 				finding = finding.Doing("create %s again with another address, or remove it", c.Name)

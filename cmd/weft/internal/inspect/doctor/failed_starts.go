@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/remedy"
 )
@@ -64,6 +65,10 @@ func (f *Facts) ReadLastStarts(ctx context.Context) error {
 			continue
 		}
 		f.Stopped[c.ID] = stopped
+		if len(f.staleEndpoints(stopped)) > 0 {
+			_, err := f.Client.ReadFixedMACs(ctx, []engine.Container{stopped})
+			errs = append(errs, err)
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -97,6 +102,11 @@ func (f Facts) lostNetwork(c engine.Container) (name string, lost bool) {
 	return n.Name, ok && !attached && (len(c.Endpoints) == 0 || f.failedAtJoin(c))
 }
 
+// connectCommand returns the command that connects a container to a network that it has lost.
+func connectCommand(network string, c engine.Container) string {
+	return steps.Line("docker", engine.Endpoint{NetworkName: network, Aliases: []string{c.Service}}.ConnectArgs(c.Name)...)
+}
+
 // checkDetachedContainers finds containers that run, or would start, without the network that they were created on.
 func checkDetachedContainers(f Facts) (list []health.Finding) {
 	if f.Engine == nil {
@@ -109,7 +119,7 @@ func checkDetachedContainers(f Facts) (list []health.Finding) {
 			continue
 		}
 		finding := health.ContainerDetached.Of("container "+c.Name, "%s", network).About(c.ID)
-		finding = finding.Doing("docker network connect %s %s", network, c.Name)
+		finding.Do = connectCommand(network, c)
 		if remedy.IsTask(c.Name) {
 			advice := remedy.Restart(c.Name)
 			finding.Do = advice.Command
@@ -140,21 +150,42 @@ func checkFailedStarts(f Facts) (list []health.Finding) {
 			continue
 		}
 		finding := health.StartFailed.Of("container "+c.Name, "%s", f.Stopped[c.ID].State.Error).About(c.ID)
-		finding.Do = "docker start " + strings.Join(f.withDependents(c), " ")
-		if network, lost := f.lostNetwork(c); lost {
-			finding = finding.Doing("docker network connect %s %s && %s", network, c.Name, finding.Do)
-		} else if f.failedAtJoin(c) {
-			finding.Follows += "; if docker inspect lacks one of its networks, add that with docker network connect first"
+		finding.Do = f.startAdvice(c)
+		if _, lost := f.lostNetwork(c); !lost && f.failedAtJoin(c) {
+			finding.Follows += "; if `docker inspect " + c.Name + "` lacks one of its networks, connect it to that first"
 		}
-		if isSidecar(c) {
-			finding.Do = f.afterOwner(c, finding.Do)
-		}
-		if !f.causedByWeft(f.Stopped[c.ID].State.Error) { // The user may have given the container up.
-			finding.Do = ifWanted + finding.Do
-		}
+		finding.Follows += leaveDown(c.Name)
 		list = append(list, finding)
 	}
 	return list
+}
+
+// leaveDown returns the clause that says how to end the finding about a container that is not needed.
+func leaveDown(name string) string { return "; to leave it down: docker update --restart no " + name }
+
+// startAdvice says how to start a container whose last start has failed.
+func (f Facts) startAdvice(c engine.Container) string {
+	stopped := f.Stopped[c.ID]
+	command := "docker start " + strings.Join(f.withDependents(c), " ")
+	if len(f.staleEndpoints(stopped)) > 0 {
+		return f.reconnectAdvice(stopped, command)
+	}
+	if network, lost := f.lostNetwork(c); lost {
+		command = connectCommand(network, c) + " && " + command
+	}
+	if isSidecar(c) {
+		command = f.afterOwner(c, command)
+	}
+	const portIsFree = "once the host's port is free: "
+	switch message := stopped.State.Error; {
+	case strings.Contains(message, remedy.NeedsNoPorts):
+		return "create it again without -p (Compose: ports), which a LAN container does not need; or, " + portIsFree + command
+	case strings.Contains(message, "choose another host port"):
+		return portIsFree + command
+	case !f.causedByWeft(message): // The user may have given the container up.
+		return ifWanted + command
+	}
+	return command
 }
 
 // checkCrashes finds containers with a restart policy that are down because their program fails.
@@ -169,6 +200,7 @@ func checkCrashes(f Facts) (list []health.Finding) {
 			finding.Follows = "Docker starts it again, with growing pauses"
 			list = append(list, finding.Doing("look for the reason with `docker logs %s`", c.Name))
 		case f.outOfRetries[id]:
+			finding.Follows += leaveDown(c.Name)
 			list = append(list, finding.Doing("look for the reason with `docker logs %s`; "+ifWanted+"docker start %[1]s", c.Name))
 		}
 	}

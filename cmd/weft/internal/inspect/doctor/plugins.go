@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/release"
 )
@@ -38,15 +37,10 @@ func checkPlugins(f Facts) (list []health.Finding) {
 				if x.Code == health.PluginFailed && p.DamagedFile() != "" {
 					x = f.adviseOnDamagedStore(x, p)
 				}
-				if name := f.container(x.ID); name != "" && x.Code == health.PortWithheld {
-					x.Do = strings.ReplaceAll(x.Do, " CONTAINER ", " "+name+" ")
-				}
 				if name := f.containerAt(x.ID); name != "" && (x.Code == health.LeaseRefused || x.Code == health.LeaseTrouble) {
 					x.Subject = "address " + x.ID + " of " + name
 				}
-				if x.Code == health.SenderRefused && f.isEgressGateway(f.container(x.ID)) {
-					x.Do = hoststatus.KeepAntispoofing
-				}
+				x.Do = f.forInstance(p, f.containerAdvice(p, x))
 				list = append(list, x)
 			}
 			continue

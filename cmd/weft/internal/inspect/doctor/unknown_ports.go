@@ -5,11 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/portreader"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // ReadPortReaders finds the containers that read ports from Docker. If there are any, it inspects those that use weft.
@@ -68,8 +73,46 @@ func checkUnknownPorts(f Facts) (list []health.Finding) {
 			continue
 		}
 		for _, need := range f.portReaders.Needs(c) {
-			list = append(list, health.PortsUnknown.Of("container "+c.Name, "%s %s", need.Reader, effect).Doing("%s", need.Cure))
+			finding := health.PortsUnknown.Of("container "+c.Name, "%s %s", need.Reader, effect).Doing("%s", need.Cure)
+			if advice := f.engineEgressAdvice(c); need.Scrapes && advice != "" {
+				finding.Do += "; or, if published ports and traffic to the outside may bypass policies: " + advice
+			}
+			list = append(list, finding)
 		}
 	}
 	return list
+}
+
+// engineEgressAdvice says how to give a container's networks egress=engine. It returns "" if one of them would not take
+// that option, as a LAN network or one with limits on egress.
+func (f Facts) engineEgressAdvice(c engine.Container) string {
+	var list []string
+	for _, p := range f.Plugins {
+		for _, n := range p.Networks {
+			attached := slices.ContainsFunc(c.Endpoints, func(e engine.Endpoint) bool { return e.Network == n.ID })
+			if !attached || n.Egress != record.EgressDriver {
+				continue
+			}
+			if !f.takesEngineEgress(n) {
+				return ""
+			}
+			list = append(list, netchange.AdviceFor(f.Engine, n, netchange.Option("egress", "engine")))
+		}
+	}
+	return strings.Join(list, "; and ")
+}
+
+// takesEngineEgress reports whether a network has no option that needs egress=driver.
+func (f Facts) takesEngineEgress(own status.Network) bool {
+	n, _ := f.weftNetwork(own.ID)
+	needsDriver := func(option string) bool { return own.Options[option] != "" || n.Options[option] != "" }
+	hasGateway := strings.Contains(own.Options["egress"], ":")
+	return own.Mode == record.ModeBridge && !hasGateway && !slices.ContainsFunc(driverEgressOptions, needsDriver)
+}
+
+// driverEgressOptions conflict with egress=engine on a bridge network.
+var driverEgressOptions = []string{
+	"bridge", "egress_allow", "reply", record.OptionHostFirewall, plugin.OptionHostBinding,
+	"com.docker.network.bridge.gateway_mode_ipv4", "com.docker.network.bridge.gateway_mode_ipv6",
+	"com.docker.network.bridge.trusted_host_interfaces", "com.docker.network.host_ipv4", "com.docker.network.host_ipv6",
 }

@@ -83,5 +83,17 @@ func checkUnpinnedAddresses(f Facts) []health.Finding {
 		return nil
 	}
 	finding := health.AddressUnpinned.Of("", "%s", strings.Join(f.Unpinned, ", "))
-	return []health.Finding{finding.Doing("weft address pin %s", strings.Join(f.Unpinned, " "))}
+	finding = finding.Doing("weft address pin %s", strings.Join(f.Unpinned, " "))
+	if at := slices.IndexFunc(f.Plugins, f.hasUnpinned); at >= 0 {
+		finding.Do = f.forInstance(f.Plugins[at], finding.Do)
+	}
+	return []health.Finding{finding}
+}
+
+// hasUnpinned reports whether a container that can lose its address is on a LAN network of a plugin.
+func (f Facts) hasUnpinned(p Plugin) bool {
+	lans := PinnableLANs(f.Engine, p.Networks)
+	return slices.ContainsFunc(f.Engine.Containers, func(c engine.Container) bool {
+		return slices.Contains(f.Unpinned, c.Name) && slices.ContainsFunc(c.Endpoints, func(e engine.Endpoint) bool { return lans[e.Network] })
+	})
 }

@@ -39,13 +39,13 @@ const (
 var containerKinds = map[Code]Kind{
 	PortLost: {
 		Severity: Warning, Title: "a disconnect has closed published ports",
-		Follows: "nobody reaches them until a restart publishes them under the rules of the container's remaining networks",
-		Do:      "docker restart CONTAINER",
+		Follows: "nobody reaches them until the container restarts",
+		Do:      "to open them to every client that its remaining networks admit: docker restart CONTAINER",
 	},
 	PortWithheld: {
 		Severity: Warning, Title: "a port of `weft publish` stays closed",
 		Follows: "nobody reaches it on this network, where it might admit clients that you did not choose",
-		Do:      "to open it here: weft publish CONTAINER PORT; to forget it: weft unpublish CONTAINER PORT",
+		Do:      "to forget it: weft unpublish CONTAINER PORT; to open it to every client that this network admits: weft publish CONTAINER PORT",
 	},
 	PortWaiting: {
 		Severity: Warning, Title: "a published port waits for an address that this host does not have",
@@ -60,13 +60,14 @@ var containerKinds = map[Code]Kind{
 	SenderUnchecked: {
 		Severity: Note, Title: "containers may use a forged source address",
 		Follows: "a container can take over the traffic of others on its network",
-		Do:      "weft network antispoof NETWORK on, unless one of them routes or has further addresses; or off, to keep it that way",
+		Do: "unless one of them routes or has further addresses: weft network antispoof NETWORK on; " +
+			"to go on allowing forged addresses: weft network antispoof NETWORK off",
 	},
 	SenderRefused: {
 		Severity: Note, Title: "a container uses a forged source address",
 		Follows: "weft drops these frames",
-		Do: "if the container may do that, connect it with endpoint option allowed_addresses= or antispoof=false, " +
-			"but never a network's egress gateway: docs/firewall.md",
+		Do: "if the container may do that, connect it with endpoint option allowed_addresses=; or with antispoof=false, " +
+			"which lets it forge any address; neither is for a network's egress gateway: docs/firewall.md",
 	},
 	MisreadOption: {
 		Severity: Warning, Title: "an option does not have the intended effect",
@@ -91,12 +92,12 @@ var containerKinds = map[Code]Kind{
 	GroupMissing: {
 		Severity: Warning, Title: "a container has returned without its option group",
 		Follows: "the deny rules of its former groups still apply to it, and their allow rules do not",
-		Do:      "create it again with driver-opt=group=NAME (Compose: up -d --force-recreate); to leave the groups, name another, such as group=none",
+		Do:      "create it again with the endpoint option group=NAME; to leave the groups and their deny rules, name another, such as group=none",
 	},
 	PolicyLost: {
 		Severity: Warning, Title: "the policy from `weft policy set` was lost when an earlier network with this name or subnet was removed",
 		Follows: "traffic that it blocked is allowed; only ports of `weft publish` stay closed",
-		Do:      "run `weft policy set` again",
+		Do:      "weft policy set NETWORK FILE",
 	},
 	PolicyTemporary: {
 		Severity: Note, Title: "a policy is not in its network's options",
@@ -111,7 +112,7 @@ var containerKinds = map[Code]Kind{
 	PoolFull: {
 		Severity: Warning, Title: "a pool is nearly full",
 		Follows: "new containers may get no address",
-		Do:      "create another network, or free unused addresses: weft address release --stranded",
+		Do:      "create another network for new containers",
 	},
 	EngineEgress: {
 		Severity: Note, Title: "a tenant's traffic with the outside bypasses policies and rates",
@@ -172,7 +173,7 @@ var containerKinds = map[Code]Kind{
 	PortsUnknown: {
 		Severity: Warning, Title: "a program reads a container's ports from Docker, which does not know them",
 		Follows: "Traefik answers 404, or Prometheus loses the target: Docker takes neither -p nor EXPOSE from a network plugin",
-		Do:      "tell the program the port; or weft network update NETWORK -o egress=engine",
+		Do:      "tell the program the port",
 	},
 	AddressUnpinned: {
 		Severity: Warning, Title: "containers can lose their LAN addresses",
@@ -191,7 +192,7 @@ var containerKinds = map[Code]Kind{
 	},
 	StartFailed: {
 		Severity: Warning, Title: "a container with a restart policy is down",
-		Follows: "it stays down after the cause is gone, because Docker does not try again; to leave it down, use docker update --restart no",
+		Follows: "it stays down after the cause is gone, because Docker does not try again",
 		Do:      "docker start CONTAINER",
 	},
 	ARPUnannounced: {

@@ -33,6 +33,7 @@ func (d Host) missingGroups() (findings []health.Finding) {
 		subject := cmp.Or(container(e, d.Holders()), "endpoint "+terminal.Short(e.ID))
 		groups := strings.Join(e.FormerGroups, ",")
 		finding := health.GroupMissing.Of(subject, "only the deny rules of %s apply on network %s", groups, terminal.Short(e.Network))
+		finding.Do = strings.Replace(finding.Do, "group=NAME", "group="+groups, 1)
 		findings = append(findings, finding.About(e.ID))
 	}
 	return findings
@@ -49,7 +50,7 @@ func (d Host) blockedPorts() (findings []health.Finding) {
 		ports := strings.Join(each(e.WithheldPorts, func(p status.WithheldPort) string { return p.Port }), " ")
 		reasons := slices.Compact(each(e.WithheldPorts, func(p status.WithheldPort) string { return p.Reason }))
 		finding := health.PortWithheld.Of(subject, "%s: %s", ports, strings.Join(reasons, "; ")).About(e.ID)
-		finding = finding.Doing("to open it here: weft publish %s %s; to forget it: weft unpublish %[1]s %[2]s", cmp.Or(name, "CONTAINER"), ports)
+		finding.Do = strings.ReplaceAll(finding.Do, "CONTAINER PORT", cmp.Or(name, "CONTAINER")+" "+ports)
 		findings = append(findings, finding)
 	}
 	return findings

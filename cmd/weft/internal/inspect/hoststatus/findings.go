@@ -110,9 +110,9 @@ func (d Host) Findings() []health.Finding {
 
 // antispoofUndecided returns the finding for a network that predates antispoofing and has no setting for it.
 func antispoofUndecided(n status.Network) health.Finding {
-	name := cmp.Or(n.Name, terminal.Short(n.ID))
-	return health.SenderUnchecked.Of("network "+Title(n), "the network predates the source address check").About(n.ID).
-		Doing("weft network antispoof %s on, unless one of them routes or has further addresses; or off, to keep it that way", name)
+	f := health.SenderUnchecked.Of("network "+Title(n), "the network predates the source address check").About(n.ID)
+	f.Do = strings.ReplaceAll(f.Do, "NETWORK", Title(n))
+	return f
 }
 
 // egressGatewayMissing returns the finding for a network whose egress gateway container is not running.

@@ -40,7 +40,11 @@ func Find(containers []engine.Container) (readers Readers) {
 }
 
 // Need says who takes a container's port from Docker, and how to do without that.
-type Need struct{ Reader, Cure string }
+type Need struct {
+	Reader, Cure string
+	// Scrapes is set for Prometheus, whose cure is laborious enough to offer egress=engine beside it.
+	Scrapes bool
+}
 
 // Needs returns a need for each reader that takes one of a container's exposed ports from Docker.
 func (rs Readers) Needs(c engine.Container) (list []Need) {
@@ -52,11 +56,10 @@ func (rs Readers) Needs(c engine.Container) (list []Need) {
 		switch {
 		case imageName(r.Config.Image) == "traefik" && traefikNeedsPorts(r.Container, c):
 			cure := fmt.Sprintf("recreate %s with the label %s", c.Name, strings.Join(traefikPortLabels(c, ports[0]), " and "))
-			list = append(list, Need{"Traefik in " + r.Name, cure})
+			list = append(list, Need{Reader: "Traefik in " + r.Name, Cure: cure})
 		case r.scrapes(c):
-			cure := "have Prometheus take the port from a label: docs/moving.md; or, if outside traffic may bypass policies, " +
-				"for each network of " + c.Name + ": weft network update NETWORK -o egress=engine"
-			list = append(list, Need{"Prometheus in " + r.Name, cure})
+			cure := "have Prometheus take the port from a label: docs/moving.md"
+			list = append(list, Need{Reader: "Prometheus in " + r.Name, Cure: cure, Scrapes: true})
 		}
 	}
 	return list
