@@ -1,11 +1,13 @@
 package driver
 
 import (
+	"context"
 	"net/netip"
 	"slices"
 	"testing"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/remedy"
 )
 
@@ -22,7 +24,10 @@ func TestExposeAdvisesOnlyAnUpdateThatIsAccepted(t *testing.T) {
 		{`"egress":"driver","dns":"true"`, false, []string{update + " -o dns=false -o egress=engine"}},
 		{`"egress":"engine","names":"shop.test=web"`, false, []string{update + " -o dns=false -o names="}},
 	} {
-		r, _ := newSpanningRig(t)
+		r := newRigWith(t, func(conf *Config) {
+			newFakeCluster().configure(conf)
+			conf.Names = func(context.Context, string) ([]listing.Container, error) { return nil, nil }
+		})
 		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"overlay","vni":"2",`+c.options+`}`))
 		r.d.ipam.Served = func(netip.Prefix) bool { return c.served }
 		err := r.d.Expose(t.Context(), net1, prefixes("10.1.0.9/24"))

@@ -54,7 +54,7 @@ type Network struct {
 	}
 	Settings
 
-	unsafeName string // unsafeName is Docker's name for the network if Name has its short ID instead.
+	UnsafeName string `json:"-"` // UnsafeName is Docker's name for the network if Name has its short ID instead.
 }
 
 // Settings holds the settings with which a network was created.

@@ -23,14 +23,14 @@ func shellSafeName(name, id string) string {
 }
 
 // DockerName returns the name under which Docker lists the network. It may need quotes.
-func (n Network) DockerName() string { return cmp.Or(n.unsafeName, n.Name) }
+func (n Network) DockerName() string { return cmp.Or(n.UnsafeName, n.Name) }
 
 // HasName reports whether a word is the network's name, in Docker or in the snapshot.
 func (n Network) HasName(word string) bool { return word == n.Name || word == n.DockerName() }
 
 func (n *Network) useShellSafeName() {
 	if !IsShellSafe(n.Name) {
-		n.unsafeName = n.Name
+		n.UnsafeName = n.Name
 		n.Name = shellSafeName(n.Name, n.ID)
 	}
 }

@@ -67,7 +67,7 @@ var containerKinds = map[Code]Kind{
 		Severity: Note, Title: "a container uses a forged source address",
 		Follows: "weft drops these frames",
 		Do: "if the container may do that, connect it with endpoint option allowed_addresses=; or with antispoof=false, " +
-			"which lets it forge any address; neither is for a network's egress gateway: docs/firewall.md",
+			"which lets it forge any address; but never a network's egress gateway: docs/firewall.md",
 	},
 	MisreadOption: {
 		Severity: Warning, Title: "an option does not have the intended effect",
