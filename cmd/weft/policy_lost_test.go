@@ -122,8 +122,11 @@ func TestLostPolicyWithoutUsableNameLeavesChoiceOfNetworkToUser(t *testing.T) {
 	t.Parallel()
 	x := newProjectHost(t)
 	x.up("my shop", 6, "")
-	x.setPolicy(x.id("my shop"), "policy=closed")
+	x.setPolicy("my shop", "policy=closed")
 	x.down("my shop")
 	x.up("blog", 6, "")
+	x.wantAdviceFor()
+	x.down("blog")
+	x.up("my shop", 6, "")
 	x.wantAdviceFor("NETWORK")
 }
