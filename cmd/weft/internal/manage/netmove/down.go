@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -43,22 +44,12 @@ func (p *Plan) describeEnded(m member, all []engine.Container) []string {
 		return []string{fmt.Sprintf("%s has ended with exit code 0, and was not started again; to run it once more, type: docker start %[1]s", m.Name)}
 	case i >= 0:
 		return []string{fmt.Sprintf("another program has recreated %s, which does not run; to start it, type: docker start %[1]s", m.Name)}
-	case former.Project.Name != "":
-		return []string{fmt.Sprintf("another program has removed %s; to create it again, type: %s", m.Name, composeUp(former))}
+	}
+	if project, found := migrate.FindProject(former.Project); found {
+		up := project.ComposeCommand(compose.Program(former.Project.Version), "up", "-d", former.Service)
+		return []string{fmt.Sprintf("another program has removed %s; to create it again, type: %s", m.Name, up)}
 	}
 	return []string{fmt.Sprintf("another program has removed %s, so create it again if you need it", m.Name)}
-}
-
-func composeUp(c engine.Container) string {
-	args := []string{"-p", c.Project.Name}
-	for _, file := range c.Project.Files {
-		args = append(args, "-f", file)
-	}
-	for _, file := range c.Project.EnvFiles {
-		args = append(args, "--env-file", file)
-	}
-	program := compose.Program(c.Config.Labels["com.docker.compose.version"])
-	return steps.Line("cd", c.Project.Dir) + " && " + steps.Line(program, append(args, "up", "-d", c.Service)...)
 }
 
 // describeFailed describes the members that should run. While the move is unfinished, docker start would fail, or
