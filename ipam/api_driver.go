@@ -37,6 +37,21 @@ func (t Tenant) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
 	})
 }
 
+// AssignedHere reports whether this host has assigned an address of a pool to one of its own containers.
+func (i *IPAM) AssignedHere(poolID string, a netip.Addr) bool {
+	id, err := space.Parse(poolID)
+	if err != nil {
+		return false
+	}
+	p := i.pool(id.Pool)
+	if !p.open() {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.Taken(a) && !p.IsGateway(a) && p.busy[a] == nil && !p.heldRemotelyLocked(a)
+}
+
 // poolsWithSubnet returns the pools with a subnet, except those of a swarm's leader.
 func (t Tenant) poolsWithSubnet(prefix netip.Prefix) []*pool {
 	return t.ipam.poolsWhere(func(k space.Pool) bool { return k.Prefix == prefix && !k.Global() && k.Tenant() == t.name })

@@ -179,6 +179,10 @@ func Of(unclaimed datapath.State, links ...string) datapath.State {
 		if (e.Set == datapath.SetAttached || e.Set == datapath.SetRoutedNets) && x.links[e.Link] {
 			x.subnets = append(x.subnets, e.Net)
 		}
+		// Published ports name only the address to which they lead, and anti-spoofing knows that of each link.
+		if e.Set == datapath.SetBindings && x.links[e.Link] {
+			x.subnets = append(x.subnets, e.Net)
+		}
 	}
 	return x.part(unclaimed, true)
 }

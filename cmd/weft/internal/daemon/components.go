@@ -43,6 +43,8 @@ type components struct {
 	copied    atomic.Bool // copied is true while the records are an unused copy from a backup: see copiesKey.
 
 	rareSubnets atomic.Bool // rareSubnets is true if the state has rareSubnetsKey.
+
+	endpointsLost bool // endpointsLost is true if this boot's records of endpoints were lost: see recordBoot.
 }
 
 // recoverComponents opens the stores and restores the state from them and the kernel. For yieldLock, see lockInstance.
@@ -85,6 +87,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 	if err != nil {
 		return p, err
 	}
+	p.endpointsLost = lost
 	if s.store.Endpoints != "" {
 		s.store.Log = log
 		if p.shared, err = store.OpenEtcd(s.store); err != nil {

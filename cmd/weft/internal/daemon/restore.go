@@ -42,7 +42,10 @@ func (d *daemon) newRestorer() *restore.Restorer {
 		if err != nil {
 			return nil, err
 		}
-		return restoreDriver{p.driver, p.ipam, p.ipam.Tenant(tenant)}, nil
+		return restoreDriver{
+			Driver: p.driver, IPAM: p.ipam,
+			pools: p.ipam.Tenant(tenant), networks: p.driver.Tenant(tenant), endpointsLost: p.endpointsLost,
+		}, nil
 	}}
 }
 
@@ -50,7 +53,9 @@ func (d *daemon) newRestorer() *restore.Restorer {
 type restoreDriver struct {
 	*driver.Driver
 	*ipam.IPAM
-	pools ipam.Tenant
+	pools         ipam.Tenant
+	networks      driver.Tenant
+	endpointsLost bool
 }
 
 // HasPool implements restore.Driver.
@@ -62,6 +67,12 @@ func (r restoreDriver) HasPool(subnet netip.Prefix) bool {
 // HasAddress implements restore.Driver.
 func (r restoreDriver) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
 	return r.pools.HasAddress(subnet, a)
+}
+
+// LostItsEndpoint implements restore.Driver.
+func (r restoreDriver) LostItsEndpoint(poolID string, a netip.Prefix) bool {
+	usedBy, _ := r.networks.Used(a.Masked()) // The second result is false whenever endpoints are lost.
+	return r.endpointsLost && usedBy(a.Addr()) == "" && r.AssignedHere(poolID, a.Addr())
 }
 
 // Expect implements restore.Driver.

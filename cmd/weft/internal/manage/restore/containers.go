@@ -122,8 +122,8 @@ func poolOf(pools []string, a netip.Addr) (string, bool) {
 	return "", false
 }
 
-// requestAddresses requests the addresses of a running container, except those that an earlier, failed attempt already
-// allocated.
+// requestAddresses requests the addresses of a running container, except those that it still has: an earlier, failed
+// attempt has allocated them, or only the record of its endpoint was lost.
 func (r *Restorer) requestAddresses(ctx context.Context, d Driver, c Container, pools []string) error {
 	var errs []error
 	for _, a := range c.addrs() {
@@ -136,7 +136,7 @@ func (r *Restorer) requestAddresses(ctx context.Context, d Driver, c Container, 
 		}
 		pool, ok := poolOf(pools, a.Addr())
 		key := poolAddress{pool, a.Addr()}
-		if !ok || r.granted[key] == c.ID && d.HasAddress(a.Masked(), a.Addr()) {
+		if !ok || r.granted[key] == c.ID && d.HasAddress(a.Masked(), a.Addr()) || d.LostItsEndpoint(pool, a) {
 			continue
 		}
 		if _, err := r.requestAddress(ctx, pool, a.Addr().String(), options); err != nil {

@@ -92,6 +92,8 @@ type Driver interface {
 	Has(network, endpoint string) bool
 	HasPool(subnet netip.Prefix) bool
 	HasAddress(subnet netip.Prefix, a netip.Addr) bool
+	// LostItsEndpoint reports whether an address is still assigned, and only the record of its endpoint was lost.
+	LostItsEndpoint(poolID string, a netip.Prefix) bool
 	// PoolID returns the ID that an earlier request for the pool got. inUse lists the addresses of the network's
 	// containers.
 	PoolID(req ipam.RequestPoolRequest, inUse []netip.Addr) (string, error)

@@ -72,6 +72,7 @@ func (f *fake) call(ctx context.Context, path string, req, resp any) error {
 
 func (f *fake) Has(network, endpoint string) bool            { return f.has[network+endpoint] }
 func (f *fake) HasAddress(_ netip.Prefix, a netip.Addr) bool { return f.has[a.String()] }
+func (f *fake) LostItsEndpoint(string, netip.Prefix) bool    { return false }
 func (f *fake) HasPool(netip.Prefix) bool                    { return f.has["pool"] }
 func (f *fake) BeginRestore()                                { f.restoring = true }
 func (f *fake) EndRestore()                                  { f.restoring = false }
