@@ -11,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // nameServer serves DNS for networks with dns=true. For bridge networks, it looks up names in the Driver.
@@ -22,7 +23,7 @@ type nameServer interface {
 }
 
 // socketRemedy is the remedy in errors and warnings if the plugin lacks the engine's socket to query container names.
-const socketRemedy = "run weft install --docker-socket"
+const socketRemedy = "run weft install --docker-socket, " + remedy.SocketRisk
 
 // admitDNS rejects dns=true if this host cannot serve DNS for the network. modern means Docker 28 or later.
 func (d *Driver) admitDNS(n record.Network, req wire.CreateNetworkRequest, modern bool) error {

@@ -37,7 +37,7 @@ func TestDoctorWarnsOfMissingEngineSource(t *testing.T) {
 	doctor("may be missing when Docker starts (engine.source=" + file)
 	e.Stop(t)
 	sh("rm " + file)
-	doctor("touch " + file + "; start Docker; then weft set engine.source=")
+	doctor("touch " + file + "; start Docker; then remove the path with `weft set engine.source=`")
 	sh("touch " + file)
 	e.Start(t)
 	e.Must(t, "plugin", "disable", "-f", harness.PluginName)
@@ -53,7 +53,7 @@ func TestDoctorWarnsOfMissingEngineSource(t *testing.T) {
 	disabled, _ := harness.Output(e.Inside("env", "DOCKER_HOST=unix://"+e.Socket(), harness.Suite.Weft, "doctor"))
 	e.Must(t, "plugin", "rm", harness.PluginName)
 	removed, _ := harness.Output(e.Inside("env", "DOCKER_HOST=unix://"+e.Socket(), harness.Suite.Weft, "doctor"))
-	if !strings.Contains(disabled, "do: docker plugin enable weft\n") || !strings.Contains(removed, "do: run weft install again") {
+	if !strings.Contains(disabled, "do: docker plugin enable weft\n") || !strings.Contains(removed, "do: run `weft install` again") {
 		t.Errorf("weft doctor, with a disabled plugin:\n%s\nwithout one:\n%s", disabled, removed)
 	}
 }

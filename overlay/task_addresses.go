@@ -9,6 +9,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // ownAddress returns the service address that leads only to this endpoint. With ip=FIRST-LAST, the task's slot selects
@@ -35,7 +36,7 @@ func (n *network) ownAddress(e record.Endpoint) netip.Addr {
 func (c *Cluster) AdmitEndpoint(n record.Network, e record.Endpoint) error {
 	if e.Service.Last.IsValid() && c.c.Tasks == nil {
 		return errors.New("endpoint option ip=FIRST-LAST: only Docker knows which task of a swarm has which number; " +
-			"run weft install --docker-socket --swarm on each node, or choose one address")
+			"choose one address; or, on each node, run weft install --docker-socket --swarm, " + remedy.SocketRisk)
 	}
 	services := c.table.View(n.VNI).Services
 	for _, a := range e.Addrs {

@@ -16,16 +16,20 @@ func (p program) post(ctx context.Context, find func() (string, error), path str
 	if err != nil {
 		return err
 	}
-	return admin.Post(ctx, socket, path, request, into)
+	return p.adviseFor(socket, admin.Post(ctx, socket, path, request, into))
 }
 
 // postAndPrint sends a request to the plugin and prints its one-line reply.
 func (p program) postAndPrint(ctx context.Context, find func() (string, error), path string, request any) error {
-	var done string
-	if err := p.post(ctx, find, path, request, &done); err != nil {
+	socket, err := find()
+	if err != nil {
 		return err
 	}
-	_, err := fmt.Fprintln(p.out, p.withNames(ctx, done))
+	var done string
+	if err := admin.Post(ctx, socket, path, request, &done); err != nil {
+		return p.adviseFor(socket, err)
+	}
+	_, err = fmt.Fprintln(p.out, p.installationAt(socket, "").Adapt(p.withNames(ctx, done)))
 	return err
 }
 
@@ -33,7 +37,9 @@ func (p program) postAndPrint(ctx context.Context, find func() (string, error), 
 func (p program) fetchStatus(ctx context.Context, socket string) (hoststatus.Host, error) {
 	h := hoststatus.Empty()
 	h.Phase = "" // Commands wait only for a plugin that says that it is recovering.
-	if err := admin.Get(ctx, socket, admin.PathStatus, &h); err != nil {
+	err := admin.Get(ctx, socket, admin.PathStatus, &h)
+	h.Installation = p.installationAt(socket, h.Instance)
+	if err != nil {
 		return h, err
 	}
 	if p.now != nil {

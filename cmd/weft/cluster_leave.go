@@ -26,7 +26,7 @@ func (p program) leaveCluster(ctx context.Context, find func() (string, error)) 
 	}
 	var left daemon.LeaveResponse
 	if err := admin.Post(ctx, socket, admin.PathLeave, struct{}{}, &left); err != nil {
-		return err
+		return p.adviseFor(socket, err)
 	}
 	for _, host := range left.Unconfirmed {
 		line := fmt.Sprintf("host %s has not confirmed; upgrade weft there if it is older, and run there: weft cluster forget %s", host, left.Name)

@@ -35,7 +35,7 @@ func TestClusterNewIDChangesHostIDOnceAtNextStart(t *testing.T) {
 	p.Must(t, "NetworkDriver.Leave", leaveNothing)
 	first := id()
 	socket := awaitAdminSocket(t, p)
-	if code, out, errs := weft(t, "cluster", "new-id", "--socket", socket); code != 0 || !strings.Contains(out, "weft set --restart") {
+	if code, out, errs := weft(t, "cluster", "new-id", "--socket", socket); code != 0 || !strings.Contains(out, "systemctl restart weft") {
 		t.Fatalf("exit %d, %s%s", code, out, errs)
 	}
 	if got := id(); got != first {

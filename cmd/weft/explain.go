@@ -69,13 +69,20 @@ The exit code is 0 if the probe is answered and the name resolves, 1 if not, and
 	return c
 }
 
-// runExplain runs the kind of `weft explain` that the flags select: live, with a remote host, or local.
+// runExplain answers a question, with a remedy that suits the installation.
 func (p program) runExplain(ctx context.Context, find func() ([]string, error), q explain.Question,
 	live bool, remote []string) (a explain.Answer, err error) {
 	src, err := p.explainSources(ctx, find)
 	if err != nil {
 		return explain.Answer{}, err
 	}
+	a, err = askExplain(ctx, src, q, live, remote)
+	a.Do = installationWith(src.Hosts, a.ToAddress, a.FromAddress).Adapt(a.Do)
+	return a, err
+}
+
+// askExplain runs the kind of `weft explain` that the flags select: live, with a remote host, or local.
+func askExplain(ctx context.Context, src explain.Sources, q explain.Question, live bool, remote []string) (a explain.Answer, err error) {
 	switch {
 	case live:
 		var dropped bool

@@ -51,5 +51,5 @@ func TestIdentityAdoptNeedsConfirmationAndIntactFile(t *testing.T) {
 	}
 	run(0, "keeps", "identity", "keep")
 	run(0, "", "cluster", "new-id")
-	adopt(1, "weft set --restart", saved)
+	adopt(1, "systemctl restart weft", saved)
 }

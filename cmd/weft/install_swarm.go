@@ -17,11 +17,11 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/join"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/overlay"
 )
 
-// swarmPlugin is the name of the plugin of `weft install --swarm`.
-const swarmPlugin = "weft-swarm"
+const swarmPlugin = remedy.SwarmPlugin
 
 const socketQuestion = `With Docker's socket, a service's name leads to its tasks. Without it, services need
 --endpoint-mode dnsrr. But whoever controls the plugin then controls the host.

@@ -39,7 +39,7 @@ back whenever a container with this name starts on the network. Otherwise they e
 			return err
 		}
 		until := "The ports close when the container stops: Docker does not tell the plugin its name. To keep them,\n" +
-			"run `weft install --docker-socket`, or use Docker 29 and weft's IPAM."
+			"use Docker 29 and weft's IPAM; or run `weft install --docker-socket`,\n" + remedy.SocketRisk + "."
 		if a.Remembered {
 			until = fmt.Sprintf("The ports reopen whenever a container named %s starts on the network, until `weft unpublish`.", container.Name)
 		}
@@ -49,6 +49,9 @@ back whenever a container with this name starts on the network. Otherwise they e
 		}
 		for _, addr := range a.Missing {
 			until += fmt.Sprintf("\nThis host does not have %s: ports there wait for it. If it is mistyped, see `ip -br addr`.", addr)
+		}
+		if socket, err := find(); err == nil {
+			until = p.installationAt(socket, "").Adapt(until)
 		}
 		_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "%s: published %s\n%s\n", container.Name, strings.Join(a.Ports, ", "), until)
 		return err

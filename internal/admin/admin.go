@@ -242,7 +242,7 @@ func roundTrip(ctx context.Context, socket, method, path string, send io.Reader,
 		}
 		if method == http.MethodPost && resp.StatusCode == http.StatusNotFound {
 			return fmt.Errorf("query %s for %s: %w; "+
-				"run weft-plugin/weft install from the new bundle: docs/upgrade.md", socket, path, ErrOlderPlugin)
+				"run `weft-plugin/weft install` from the new bundle: docs/upgrade.md", socket, path, ErrOlderPlugin)
 		}
 		if method == http.MethodPost {
 			return errors.New(f.Error) // the error is about the request, so its text does not name the socket

@@ -59,7 +59,7 @@ func newDaemon(p Process, s Settings, log *logrus.Logger, lines *logs.Log) *daem
 	d.metrics = d.newMetrics()
 	d.errorNames.query = queryEngine
 	d.registration = new(registration.Keeper)
-	d.mux = plugin.New(plugin.Config{Log: log, Panicked: d.crash, Observe: d.observeCall, Reword: d.nameError})
+	d.mux = plugin.New(plugin.Config{Log: log, Panicked: d.crash, Observe: d.observeCall, Reword: d.rewordError})
 	d.loops = &supervise.Group{Log: log, Panicked: d.crash}
 	d.trials = &selftest.Trials{Call: d.mux.Call, Host: d.host, Reports: d.reports, Log: log}
 	d.restorer = d.newRestorer()
@@ -182,6 +182,7 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 	d.mu.Unlock()
 	doc := hoststatus.Empty()
 	doc.Version, doc.Commit, doc.Instance = d.process.Version, d.process.Commit, d.settings.instance
+	doc.Installation = d.settings.installation()
 	doc.RegistrationKept = d.registration.Declined()
 	switch {
 	case err != nil:
@@ -190,6 +191,7 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 		doc.Phase = hoststatus.Serving
 		doc.HostID = p.hostID
 		doc.WriteError = p.writeError(ctx)
+		doc.EndpointsLost = p.endpointsLost
 		doc.WrongSettings = d.settings.warnings()
 		doc.ReplacedForwardRules = p.kernel.ReplacedForwardRules()
 		doc.SetFailed(d.loops.Failed(), metricsLoop)

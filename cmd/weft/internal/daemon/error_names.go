@@ -17,6 +17,11 @@ const (
 	errorNamesPause = 10 * time.Second
 )
 
+// rewordError prepares the error of a call for the user.
+func (d *daemon) rewordError(ctx context.Context, text string) string {
+	return d.settings.installation().Adapt(d.nameError(ctx, text))
+}
+
 // nameError puts the known names of networks and containers into the error of a call.
 func (d *daemon) nameError(ctx context.Context, text string) string {
 	if !displayname.Needed(text) {

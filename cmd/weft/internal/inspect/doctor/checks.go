@@ -18,7 +18,8 @@ var checks = []func(Facts) []health.Finding{
 	checkLoopbackPorts, checkForwarding, checkIPv6Guard, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
 	checkFailedStarts, checkCrashes, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
 	checkMissingIPv6Leases, checkCutOffContainers, checkSidecars, checkResolvers, checkKernelVersion, checkUnknownPorts,
-	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkEgressGateways, checkTenantEgress, checkServices,
+	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkUnknownContainers,
+	checkEgressGateways, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers, checkDisplacedContainers,
 	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads, checkMACFilters, checkNewRouters,
@@ -30,7 +31,7 @@ var checks = []func(Facts) []health.Finding{
 func (f Facts) Findings() []health.Finding {
 	list := []health.Finding{}
 	for _, check := range checks {
-		list = append(list, check(f)...)
+		list = append(list, f.run(check)...)
 	}
 	names := f.names()
 	for i := range list {

@@ -27,11 +27,7 @@ func (f Facts) isDamaged(plugin string) bool { return f.DamagedPlugins[plugin] !
 
 func checkDamagedPlugins(f Facts) (list []health.Finding) {
 	for _, name := range slices.Sorted(maps.Keys(f.DamagedPlugins)) {
-		finding := health.PluginDamaged.Of("plugin "+name, "%s", f.DamagedPlugins[name])
-		if name != "weft" {
-			finding.Do = strings.ReplaceAll(finding.Do, "weft install", "weft install --plugin "+name)
-		}
-		list = append(list, finding)
+		list = append(list, health.PluginDamaged.Of("plugin "+name, "%s", f.DamagedPlugins[name]))
 	}
 	return list
 }

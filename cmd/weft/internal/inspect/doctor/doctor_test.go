@@ -43,8 +43,8 @@ func TestStoppedEngineRemedyIsToStartDocker(t *testing.T) {
 // The remedy must not be to enable a plugin that the engine no longer has.
 func TestRemovedPluginRemedyIsToReinstall(t *testing.T) {
 	for want, drivers := range map[string]map[string]string{
-		"run weft install again": {"p1": "vieux/sshfs:latest"}, "docker plugin enable weft": {"p2": "weft:latest"},
-		"run weft install again, with":                                       {},
+		"run `weft install` again": {"p1": "vieux/sshfs:latest"}, "docker plugin enable weft": {"p2": "weft:latest"},
+		"run `weft install` again, with":                                     {},
 		"docker plugin enable lab/weft:1.0; docker plugin enable weft-swarm": {"p2": "weft-swarm:latest", "p3": "lab/weft:1.0"},
 	} {
 		f := Facts{Engine: &engine.Engine{}, Drivers: drivers, Plugins: []Plugin{{Error: "connection refused"}}}
@@ -74,7 +74,7 @@ func TestNetworksOfOtherEnginesOrPluginsAreIgnored(t *testing.T) {
 		"only another plugin asked": {plugin("/a/plugins/p2/propagated-mount/admin.sock", mine), ""},
 		"lost":                      {plugin("/a/plugins/p1/propagated-mount/admin.sock", other), "weft network restore"},
 		"unmanaged, for two engines": {plugin("/var/lib/weft/admin.sock", other),
-			"weft network forget " + other + ", unless another Docker on this host has it"},
+			"unless another Docker on this host has it: weft network forget " + other + ", which deletes"},
 	} {
 		f.Plugins = []Plugin{c.plugin}
 		list := checkNetworks(f)
@@ -147,9 +147,9 @@ func TestLeftoversAreListedWithRemovalCommands(t *testing.T) {
 	got := left()
 	want := []string{
 		"Docker has it, with driver registry:5000/weft:1.0 > docker network rm blue",
-		"it runs > remove its networks, then weft uninstall --all",
+		"it runs > remove its networks, then weft uninstall --all, which deletes its records and settings",
 		"bridge wfb1; iptables-nft FORWARD -j ACCEPT; nft table inet weft; nft table inet weft_lab > weft uninstall; weft uninstall --instance lab",
-		"/var/lib/weft > rm -r /var/lib/weft",
+		"/var/lib/weft > rm -r /var/lib/weft, which deletes the service's records for good",
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))

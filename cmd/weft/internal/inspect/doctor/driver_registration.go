@@ -31,11 +31,7 @@ func (f *Facts) ProbeDrivers(ctx context.Context) {
 func checkDriverRegistration(f Facts) (list []health.Finding) {
 	for _, driver := range f.Unregistered {
 		name := strings.TrimSuffix(driver, ":latest")
-		finding := health.DriverUnregistered.Of("plugin "+name, "could not resolve driver %s", driver)
-		if name != "weft" {
-			finding.Do += " --plugin " + name
-		}
-		list = append(list, finding)
+		list = append(list, health.DriverUnregistered.Of("plugin "+name, "could not resolve driver %s", driver))
 	}
 	return list
 }

@@ -15,7 +15,7 @@ import (
 
 func checkEngine(f Facts) []health.Finding {
 	if f.EngineSlow {
-		return []health.Finding{health.EngineUnavailable.Of("", "%s", f.Silent).Doing("wait; journalctl -u docker shows what it is doing")}
+		return []health.Finding{health.EngineUnavailable.Of("", "%s", f.Silent).Doing("wait; `journalctl -u docker` shows what it is doing")}
 	}
 	if f.Engine == nil {
 		if f.Silent == "" {
@@ -57,13 +57,33 @@ func checkNetworks(f Facts) (list []health.Finding) {
 				continue
 			}
 			id := terminal.Short(n.ID)
-			x := health.NetworkForgotten.Of("network "+id, "docker network ls does not show it").Doing("weft network forget %s", id)
+			x := health.NetworkForgotten.Of("network "+id, "docker network ls does not show it").
+				Doing("weft network forget %s, which deletes its addresses and its policy", id)
 			if swarm.IsNetwork(n.ID) { // A worker lists only the networks of its tasks.
-				x.Do += ", unless a manager lists it: its settings from weft's commands would be lost"
+				x.Do = "unless a manager lists it: " + x.Do
 			} else if !alone {
-				x.Do += ", unless another Docker on this host has it"
+				x.Do = "unless another Docker on this host has it: " + x.Do
 			}
 			list = append(list, x)
+		}
+	}
+	return list
+}
+
+// checkUnknownContainers finds the running containers whose records a plugin has lost, although it has their networks.
+func checkUnknownContainers(f Facts) (list []health.Finding) {
+	for _, p := range f.Plugins {
+		if f.Engine == nil || !p.EndpointsLost {
+			continue
+		}
+		for _, c := range f.Engine.Containers {
+			for _, e := range c.Endpoints {
+				hasNetwork := slices.ContainsFunc(p.Networks, func(n status.Network) bool { return n.ID == e.Network })
+				hasEndpoint := slices.ContainsFunc(p.Endpoints, func(o status.Endpoint) bool { return o.ID == e.ID })
+				if hasProcess(c) && e.ID != "" && hasNetwork && !hasEndpoint {
+					list = append(list, health.ContainerUnknown.Of("container "+c.Name, "on network %s", e.NetworkName).About(e.ID))
+				}
+			}
 		}
 	}
 	return list

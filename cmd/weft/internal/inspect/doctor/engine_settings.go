@@ -49,14 +49,8 @@ func checkEngineSettings(f Facts) (list []health.Finding) {
 			list = append(list, f.defaultOptionFindings(n)...)
 		}
 		for _, s := range f.ignoredSettings(p) {
-			var names []string
-			for _, n := range networks {
-				if s.isSet && s.affects(n) {
-					names = append(names, n.docker.Name)
-				}
-			}
-			if len(names) > 0 {
-				list = append(list, s.code.Of(s.name, "%s: %s", clipList(names), s.difference).Doing("%s", s.remedy))
+			if s.isSet {
+				list = append(list, s.findings(networks)...)
 			}
 		}
 	}
@@ -76,18 +70,7 @@ func (f Facts) poolFindings(p Plugin) []health.Finding {
 	if len(unusable) > 0 {
 		setting = "CIDR:SIZE"
 	}
-	return []health.Finding{x.Doing("%s", f.setCommand(p, "POOLS="+setting))}
-}
-
-// setCommand returns how to change a setting of a plugin.
-func (f Facts) setCommand(p Plugin, setting string) string {
-	if _, managed := DriverOf(p, f.Drivers); !managed {
-		return "start `weft serve` with " + setting
-	}
-	if name := f.pluginName(p); name != "weft" {
-		return "weft set --plugin " + name + " " + setting
-	}
-	return "weft set " + setting
+	return []health.Finding{x.Doing("type weft set POOLS=%s", setting)}
 }
 
 // comparedNetwork is a network as the plugin and Docker report it.
@@ -176,13 +159,32 @@ type ignoredSetting struct {
 	code               health.Code
 	affects            func(comparedNetwork) bool
 	difference, remedy string
+	// flag is what each network needs, if an option is the cure. remedy then only introduces the command.
+	flag string
+}
+
+// findings returns one finding for all affected networks, or one for each if it needs its own command.
+func (s ignoredSetting) findings(networks []comparedNetwork) (list []health.Finding) {
+	var names []string
+	for _, n := range networks {
+		switch {
+		case !s.affects(n):
+		case s.flag == "":
+			names = append(names, n.docker.Name)
+		default:
+			finding := s.code.Of(s.name, "%s: %s", n.docker.Name, s.difference)
+			list = append(list, finding.Doing("%s: %s", s.remedy, netchange.Advice(n.docker, n.Network, s.flag)))
+		}
+	}
+	if len(names) > 0 {
+		list = append(list, s.code.Of(s.name, "%s: %s", clipList(names), s.difference).Doing("%s", s.remedy))
+	}
+	return list
 }
 
 func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
-	const (
-		masquerades   = "weft still masquerades, so containers reach the outside"
-		noMasquerades = "if they should not: weft network update NETWORK -o " + plugin.OptionMasquerade + "=false"
-	)
+	const masquerades = "weft still masquerades, so containers reach the outside"
+	noMasquerade := netchange.Option(plugin.OptionMasquerade, "false")
 	c := f.EngineConfig
 	ownMark := fmt.Sprintf("%#x/%#[1]x", datapath.AcceptMark)
 	lacks := func(option string) func(comparedNetwork) bool {
@@ -208,11 +210,11 @@ func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
 	}, {
 		name: "iptables=false", isSet: c.IPTables.Off, code: health.EngineDiffers,
 		affects:    lacks(plugin.OptionMasquerade),
-		difference: masquerades, remedy: noMasquerades,
+		difference: masquerades, remedy: "if they should not", flag: noMasquerade,
 	}, {
 		name: "ip6tables=false", isSet: c.IP6Tables.Off, code: health.EngineDiffers,
 		affects:    func(n comparedNetwork) bool { return n.docker.EnableIPv6 && lacks(plugin.OptionMasquerade)(n) },
-		difference: masquerades, remedy: noMasquerades,
+		difference: masquerades, remedy: "if they should not", flag: noMasquerade,
 	}, {
 		name: "ip-forward=false", isSet: c.IPForward.Off, code: health.EngineDiffers,
 		affects:    comparedNetwork.forwarded,
@@ -222,17 +224,18 @@ func (f Facts) ignoredSettings(p Plugin) []ignoredSetting {
 		name: "ip-forward-no-drop", isSet: c.ForwardNoDrop && input.Keyword(p.Settings["FORWARD_GUARD"]) != "off", code: health.EngineDiffers,
 		affects:    comparedNetwork.forwarded,
 		difference: "if weft turns IP forwarding on, it forwards only containers' traffic",
-		remedy:     f.setCommand(p, "FORWARD_GUARD=off"),
+		remedy:     "to let this host forward all traffic, type weft set FORWARD_GUARD=off",
 	}, {
 		name: "allow-direct-routing", isSet: c.AllowDirectRouting, code: health.EngineDiffers,
 		affects:    lacks(plugin.OptionTrusted),
 		difference: "in gateway mode nat, other hosts cannot reach published ports at the containers' addresses",
-		remedy:     "weft network update NETWORK -o " + plugin.OptionTrusted + "=INTERFACE",
+		remedy:     "to let in all hosts behind one interface",
+		flag:       netchange.Option(plugin.OptionTrusted, "INTERFACE"),
 	}, {
 		name: "bridge-accept-fwmark", isSet: c.AcceptMark != "" && c.AcceptMark != ownMark, code: health.EngineDiffers,
 		affects:    comparedNetwork.forwardedBridge,
 		difference: "the mark " + c.AcceptMark + " opens no port",
-		remedy:     "publish the ports, or use the gateway mode nat-unprotected with a policy: docs/policy.md",
+		remedy:     "publish the ports; or use the gateway mode nat-unprotected, which opens all ports that no policy closes: docs/policy.md",
 	}, {
 		name: "dns", isSet: lostDNS != "", code: health.EngineDiffers,
 		affects:    func(n comparedNetwork) bool { return n.Options["dns"] != "" || n.Options["egress_allow"] != "" },

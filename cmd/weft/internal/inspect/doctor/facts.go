@@ -96,6 +96,8 @@ type Facts struct {
 	portReaders portreader.Readers
 	// unfinishedMoves lists the moves of networks that have a journal.
 	unfinishedMoves []netmove.Unfinished
+	// hasServiceRecords is set if weft has run as a service on this host.
+	hasServiceRecords bool
 	// noNameserver is set if the host has no DNS server.
 	noNameserver bool
 	// hostDNS lists the servers in the host's resolv.conf.
@@ -160,6 +162,8 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	f.readNetworkManagers(root)
 	f.Mounts = f.mounts(root)
 	f.pluginConfigs = f.enabledPluginConfigs()
+	_, err = os.Stat(filepath.Join(root, "var/lib/weft/weft.db"))
+	f.hasServiceRecords = err == nil
 	f.noNameserver = lacksNameserver(root)
 	f.hostDNS = enginedefaults.HostDNS(filepath.Join(root, "etc/resolv.conf"))
 	f.DisabledForSwarm = f.disabledSwarmPlugins()

@@ -46,7 +46,7 @@ func TestAdviceForDamagedFileOfThisBootNamesNoBackup(t *testing.T) {
 	host := hoststatus.Host{Phase: hoststatus.Failed, Error: "open store /data/run-1a-2b.db: " + store.ErrDamaged.Error()}
 	wantAdvice(t, host.Findings(), "move that file away")
 	wantAdvice(t, checkPlugins(Facts{Plugins: []Plugin{{Socket: "/state/admin.sock", Host: host}}}),
-		"type `mv /state/run-1a-2b.db /state/run-1a-2b.db.damaged`, and once `weft status` works, restart what runs: docker restart ")
+		"type `mv /state/run-1a-2b.db /state/run-1a-2b.db.damaged`, then `weft set --restart`, then `weft network restore`")
 }
 
 // btrfs has no limit for inodes.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/remedy"
@@ -35,7 +36,7 @@ func (f Facts) Left(files []string) Document {
 				continue
 			}
 			finding := health.LeftBehind.Of("network "+n.Name, "Docker has it, with driver %s", n.Driver)
-			do := "docker network rm " + n.Name
+			do := steps.Line("docker network rm", n.Name)
 			if users := f.containersOn(n.ID); len(users) > 0 {
 				running = true
 				finding.Follows += "; save the data of containers with --rm first, because docker stop deletes them"
@@ -47,7 +48,7 @@ func (f Facts) Left(files []string) Document {
 	for _, p := range f.Plugins {
 		if p.Error == "" {
 			finding := health.LeftBehind.Of("plugin", "it runs")
-			d.Findings = append(d.Findings, finding.Doing("remove its networks, then weft uninstall --all"))
+			d.Findings = append(d.Findings, finding.Doing("remove its networks, then %s", uninstallAdvice(p.Installation)))
 		}
 	}
 	if list := f.Host.Leftovers(); len(list) > 0 {
@@ -62,7 +63,10 @@ func (f Facts) Left(files []string) Document {
 		d.Findings = append(d.Findings, health.LeftBehind.Of("kernel", "%s", detail).Doing("%s", do))
 	}
 	for _, path := range files {
-		do := "rm -r " + path
+		do := steps.Line("rm -r", path)
+		if !strings.HasSuffix(path, ".sock") {
+			do += ", which deletes the service's records for good"
+		}
 		if instance, ok := hostdns.InstanceOf(path); ok { // uninstall also reloads the host's resolver
 			do = "weft uninstall --instance " + instance
 		}
@@ -74,6 +78,18 @@ func (f Facts) Left(files []string) Document {
 	d.Findings = append(d.Findings, checkDamagedForwardRules(f)...)
 	d.Findings = append(d.Findings, checkIPv6Guard(f)...)
 	return d
+}
+
+// uninstallAdvice says how to remove a running plugin.
+func uninstallAdvice(in remedy.Installation) string {
+	if in.Service {
+		return "systemctl disable --now weft, then weft uninstall"
+	}
+	command := "weft uninstall --all"
+	if name := strings.TrimSuffix(in.Plugin, ":latest"); name != "" && name != "weft" {
+		command += " --plugin " + name
+	}
+	return command + ", which deletes its records and settings"
 }
 
 // containersOn returns the names of the containers that run on a network.

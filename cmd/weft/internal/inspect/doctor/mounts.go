@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // Mount is a path that an enabled plugin mounts by its setting engine.source.
@@ -111,19 +113,14 @@ func checkMounts(f Facts) (list []health.Finding) {
 		if m.Missing == "" {
 			continue
 		}
-		name := strings.TrimSuffix(m.Plugin, ":latest")
-		socket := f.defaultSocket()
-		if resolve(m.Path) == resolve(socket) { // the engine listens on a different socket
-			socket = f.Client.Socket
-		}
-		do := "weft set engine.source=" + socket
-		if name != "weft" {
-			do += " --plugin " + name
-		}
+		finding := health.MountMissing.Of("plugin "+m.Plugin, "engine.source=%s: %s", m.Path, m.Missing)
+		socket := steps.Line("weft set", "engine.source="+cmp.Or(f.Client.Socket, f.defaultSocket()))
+		finding.Do += "; or grant Docker's own socket with `" + socket + "`, " + remedy.SocketRisk
 		if f.Engine == nil {
-			do = "mkdir -p " + filepath.Dir(m.Path) + "; touch " + m.Path + "; start Docker; then " + do
+			mkdir, touch := steps.Line("mkdir", "-p", filepath.Dir(m.Path)), steps.Line("touch", m.Path)
+			finding = finding.Doing("%s; %s; start Docker; then %s", mkdir, touch, finding.Do)
 		}
-		list = append(list, health.MountMissing.Of("plugin "+m.Plugin, "engine.source=%s: %s", m.Path, m.Missing).Doing("%s", do))
+		list = append(list, finding)
 	}
 	return list
 }

@@ -83,7 +83,7 @@ func TestMountOfEngineSocketIsSafe(t *testing.T) {
 		}
 	}
 	f := Facts{Engine: &engine.Engine{}, Client: engine.NewClient("/elsewhere.sock"), Mounts: []Mount{{"weft:latest", usual, "it does not exist"}}, usualSocket: usual}
-	if list := checkMounts(f); len(list) != 1 || !strings.HasSuffix(list[0].Do, "weft set engine.source=/elsewhere.sock") {
+	if list := checkMounts(f); len(list) != 1 || !strings.Contains(list[0].Do, "`weft set engine.source=/elsewhere.sock`") {
 		t.Errorf("an engine with another socket: %+v", list)
 	}
 }

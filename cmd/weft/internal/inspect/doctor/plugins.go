@@ -35,7 +35,7 @@ func checkPlugins(f Facts) (list []health.Finding) {
 					x.Do = strings.ReplaceAll(x.Do, "weft identity", "weft identity"+f.socketFlag(p))
 				}
 				if x.Code == health.PluginFailed && p.DamagedFile() != "" {
-					x = f.adviseOnDamagedStore(x, p)
+					x = adviseOnDamagedStore(x, p)
 				}
 				if name := f.containerAt(x.ID); name != "" && (x.Code == health.LeaseRefused || x.Code == health.LeaseTrouble) {
 					x.Subject = "address " + x.ID + " of " + name
@@ -48,6 +48,8 @@ func checkPlugins(f Facts) (list []health.Finding) {
 		x := health.PluginDown.Of("", "%s", p.Error)
 		if p.Slow {
 			x = x.Doing("try again; if the host is not busy, run weft set --restart")
+		} else if p.Installation.Service || f.hasStoppedService(p) {
+			x = x.Doing("systemctl start weft")
 		} else if f.EngineSlow {
 			x = x.Doing("wait for Docker: an enabled plugin starts with it")
 		} else if f.Engine == nil && f.Silent != "" {
@@ -57,41 +59,27 @@ func checkPlugins(f Facts) (list []health.Finding) {
 		} else if names != nil {
 			x = x.Doing("docker plugin enable %s", strings.Join(names, "; docker plugin enable "))
 		} else if f.Drivers != nil {
-			x = x.Doing("run weft install again, with the same name and settings: docs/install.md; or start the package's service")
+			x = x.Doing("run `weft install` again, with the same name and settings: docs/install.md; or start the package's service")
 		}
 		list = append(list, x)
 	}
 	return list
 }
 
-// adviseOnDamagedStore names the file's path on the host. The plugin's error has the one in its own mount namespace.
-func (f Facts) adviseOnDamagedStore(finding health.Finding, p Plugin) health.Finding {
-	path := filepath.Join(filepath.Dir(p.Socket), p.DamagedFile())
-	move := "type `" + steps.Line("mv", path, path+".damaged") + "`"
-	if !p.BootFileDamaged() {
-		return finding.Doing("restore the file from a backup; or %s, and once `weft status` works, `weft network restore`; "+
-			"for what that cannot bring back, see docs/install.md, Lost records", move)
-	}
-	// The networks and addresses remain, so there is nothing to restore. Only a start records an endpoint again.
-	finding.Follows += "; without the file, they lose host access until they restart"
-	finding = finding.Doing("%s, and once `weft status` works, restart what runs: docker restart CONTAINER", move)
-	if names := f.runningOnWeft(); len(names) > 0 {
-		finding = finding.RestartingBy(f.restartAdvice(names...))
-	}
-	return finding
+// hasStoppedService reports whether a plugin that was not found is the service, whose socket ends with its process.
+func (f Facts) hasStoppedService(p Plugin) bool {
+	return p.Socket == "" && f.hasServiceRecords && len(f.Mounts) == 0 && f.installed(p) == nil
 }
 
-// runningOnWeft returns the names of the running containers that have a weft network.
-func (f Facts) runningOnWeft() (names []string) {
-	if f.Engine == nil {
-		return nil
+// adviseOnDamagedStore names the file's path on the host. The plugin's error has the one in its own mount namespace.
+func adviseOnDamagedStore(finding health.Finding, p Plugin) health.Finding {
+	path := filepath.Join(filepath.Dir(p.Socket), p.DamagedFile())
+	commands := "type `" + steps.Line("mv", path, path+".damaged") + "`, then `weft set --restart`, then `weft network restore`"
+	if p.BootFileDamaged() { // The networks and addresses remain.
+		return finding.Doing("%s", commands)
 	}
-	for _, c := range f.Engine.Containers {
-		if hasProcess(c) && f.usesWeft(c) {
-			names = append(names, c.Name)
-		}
-	}
-	return names
+	return finding.Doing("restore the file from a backup; or %s, which cannot bring back reservations and changes by weft's commands: "+
+		"docs/install.md, Lost records", commands)
 }
 
 // installed returns the names that an unresponsive plugin may have in the engine. If its socket does not identify

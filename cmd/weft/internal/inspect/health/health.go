@@ -96,6 +96,13 @@ func (f Finding) RestartingBy(advice remedy.Advice) Finding {
 	return f
 }
 
+// For returns the finding with commands that suit an installation.
+func (f Finding) For(in remedy.Installation) Finding {
+	f.Detail = in.Adapt(f.Detail)
+	f.Do = in.Adapt(f.Do)
+	return f
+}
+
 // Remedy returns Do after its caution, for output that omits Follows.
 func (f Finding) Remedy() string {
 	return remedy.Advice{Caution: f.Caution, Command: f.Do}.Text("")

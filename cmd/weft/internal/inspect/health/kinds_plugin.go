@@ -1,5 +1,7 @@
 package health
 
+import "github.com/weftnet/weft/internal/remedy"
+
 // These findings are about the plugin, its files, Docker and the kernel.
 const (
 	PluginFailed       Code = "plugin-failed"
@@ -25,6 +27,7 @@ const (
 	EngineOld          Code = "engine-old"
 	MountMissing       Code = "mount-missing"
 	NetworkUnknown     Code = "network-unknown"
+	ContainerUnknown   Code = "container-unknown"
 	NetworkForgotten   Code = "network-forgotten"
 	SpaceLow           Code = "space-low"
 	FilesLow           Code = "files-low"
@@ -46,17 +49,17 @@ var pluginKinds = map[Code]Kind{
 	MetricsUnserved: {
 		Severity: Warning, Title: "metrics and the web page are unavailable",
 		Follows: "Prometheus and browsers get no answer; networks are not affected",
-		Do:      "stop the program that uses the port, or choose another with weft set METRICS=[ADDRESS]:PORT; weft tries again by itself",
+		Do:      "stop the program that uses the port, or choose another with weft set METRICS=ADDRESS:PORT; weft tries again by itself",
 	},
 	SettingWrong: {
 		Severity: Warning, Title: "a setting is wrong",
 		Follows: "the plugin works, but not as the setting was meant",
-		Do:      "correct it with weft set KEY=VALUE, or for the service in /etc/default/weft: docs/install.md, Settings",
+		Do:      "correct it with weft set KEY=VALUE: docs/install.md, Settings",
 	},
 	NamesUnserved: {
 		Severity: Warning, Title: "weft's DNS finds no containers",
 		Follows: "the host and other hosts do not find the network's containers by name",
-		Do:      "weft install --docker-socket: docs/install.md, Docker's socket",
+		Do:      "run weft install --docker-socket, " + remedy.SocketRisk + ": docs/install.md, Docker's socket",
 	},
 	StateFileMissing: {
 		Severity: Warning, Title: "a file is missing from weft's state directory, which docker plugin rm deletes",
@@ -66,7 +69,8 @@ var pluginKinds = map[Code]Kind{
 	Unclaimed: {
 		Severity: Note, Title: "some of weft's interfaces or rules belong to no known network",
 		Follows: "weft leaves them as they are, because running containers may use them",
-		Do:      "weft network restore, if Docker still has their networks; otherwise stop these containers, then weft network forget unclaimed",
+		Do: "weft network restore, if Docker still has their networks; " +
+			"otherwise stop these containers, then weft network forget unclaimed, which deletes the interfaces and rules",
 	},
 	PluginDamaged: {
 		Severity: Error, Title: "the plugin's files are damaged",
@@ -86,7 +90,7 @@ var pluginKinds = map[Code]Kind{
 	VersionDiffers: {
 		Severity: Note, Title: "this command and the plugin have different versions",
 		Follows: "the command may not understand all that the plugin says",
-		Do:      "run weft-plugin/weft install from the newer bundle, with --swarm or --plugin for a second plugin: docs/upgrade.md",
+		Do:      "run `weft-plugin/weft install` from the newer bundle: docs/upgrade.md",
 	},
 	KernelUnfit: {
 		Severity: Error, Title: "missing in this kernel, and needed for every network",
@@ -132,7 +136,7 @@ var pluginKinds = map[Code]Kind{
 	PoolsIgnored: {
 		Severity: Warning, Title: "automatic subnets do not come from Docker's default-address-pools",
 		Follows: "a network may get a subnet that your site uses, whose machines then cannot reach this host",
-		Do:      "weft set POOLS=CIDR:SIZE",
+		Do:      "type weft set POOLS=CIDR:SIZE",
 	},
 	EngineOld: {
 		Severity: Warning, Title: "this version of Docker is older than those that weft is tested with",
@@ -142,13 +146,18 @@ var pluginKinds = map[Code]Kind{
 	MountMissing: {
 		Severity: Warning, Title: "a path that the plugin mounts may be missing when Docker starts",
 		Follows: "Docker then crashes at every start, and no container runs",
-		Do:      "weft set engine.source=/var/run/docker.sock",
+		Do:      "remove the path with `weft set engine.source=`",
 	},
 	NetworkUnknown: {
 		Severity: Error, Title: "Docker has a network that weft does not know",
 		Follows: "its containers do not start again",
 		Do:      "weft network restore",
 		From:    []Code{StateFileMissing},
+	},
+	ContainerUnknown: {
+		Severity: Warning, Title: "weft has lost its record of a running container",
+		Follows: "nothing is repaired for it; on a LAN, it also loses its host access, its published ports and its lease",
+		Do:      "weft network restore",
 	},
 	NetworkForgotten: {
 		Severity: Warning, Title: "weft has a network that Docker does not know",

@@ -26,7 +26,7 @@ func (d Host) BootFileDamaged() bool { return strings.HasPrefix(d.DamagedFile(),
 func (d Host) pluginFailed() health.Finding {
 	finding := health.PluginFailed.Of("", "%s", d.Error)
 	if d.BootFileDamaged() {
-		finding.Do = "move that file away and restart the containers; `weft doctor` prints the commands"
+		finding.Do = "move that file away and restore the networks; `weft doctor` prints the commands"
 	} else if d.DamagedFile() != "" {
 		finding.Do = "restore that file from a backup, or move it away and restore the networks; `weft doctor` prints the commands"
 	}

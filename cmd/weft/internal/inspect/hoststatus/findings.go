@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -32,7 +33,7 @@ func (d Host) Findings() []health.Finding {
 		add(health.TaskEnded.Of("", "%s", l))
 	}
 	for _, line := range d.WrongSettings {
-		add(health.SettingWrong.Of("", "%s", line))
+		add(wrongSetting(line))
 	}
 	for _, former := range d.FormerDUIDs {
 		add(health.IdentityChanged.Of("", "its disk was in another machine, with DUID %s", former).About(former).
@@ -104,9 +105,23 @@ func (d Host) Findings() []health.Finding {
 	list = append(list, d.outdatedGateways()...)
 	list = append(list, d.unreleased()...)
 	list = append(list, clusterFindings(d.Cluster)...)
+	for i, f := range list {
+		list[i] = f.For(d.Installation)
+	}
 	health.Sort(list)
 	return list
 }
+
+// wrongSetting returns the finding for a line that begins with the name of a setting.
+func wrongSetting(line string) health.Finding {
+	f := health.SettingWrong.Of("", "%s", line)
+	if name := settingName.FindString(line); name != "" {
+		f.Do = strings.Replace(f.Do, "KEY", name, 1)
+	}
+	return f
+}
+
+var settingName = regexp.MustCompile(`^[A-Z_]+\b`)
 
 // antispoofUndecided returns the finding for a network that predates antispoofing and has no setting for it.
 func antispoofUndecided(n status.Network) health.Finding {

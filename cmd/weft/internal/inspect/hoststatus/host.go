@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/proxy/egress"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/report"
 	"github.com/weftnet/weft/overlay"
@@ -39,6 +40,8 @@ type Host struct {
 	Failing []string `json:"failing"`
 	// WriteError says why the records cannot be written.
 	WriteError string `json:"writeError,omitempty"`
+	// EndpointsLost is set if the records of endpoints were lost since the host started.
+	EndpointsLost bool `json:"endpointsLost,omitempty"`
 	// Unserved says why metrics and the web page are not served, although METRICS is set.
 	Unserved string `json:"unserved,omitempty"`
 	// WrongSettings has a line for each wrong setting that does not stop the plugin, with what happens instead.
@@ -67,6 +70,9 @@ type Host struct {
 	Refused []egress.Refusal `json:"refused"`
 	// RefusedTotal counts refusals since the plugin started, by network ID.
 	RefusedTotal map[string]uint64 `json:"refused_total"`
+
+	// Installation is set by whoever prints advice. Only the command can find out a managed plugin's name.
+	Installation remedy.Installation `json:"-"`
 
 	Now time.Time `json:"-"` // the reference time for ages; zero means the time of printing
 }

@@ -220,8 +220,8 @@ func (d Host) forwardGuard() string {
 	if len(d.Guard) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("weft turned on %s forwarding, for containers only (`weft set FORWARD_GUARD=off` forwards all traffic)\n",
-		strings.Join(d.Guard, " and "))
+	return fmt.Sprintf("weft turned on %s forwarding, for containers only (%s forwards all traffic)\n",
+		strings.Join(d.Guard, " and "), d.Installation.Adapt("`weft set FORWARD_GUARD=off`"))
 }
 
 func writeIndented(b *strings.Builder, lines []string) {

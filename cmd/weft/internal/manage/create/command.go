@@ -35,6 +35,7 @@ type Command struct {
 	Driver   string // Driver is the plugin's name for docker network create -d.
 	HasNames bool   // HasNames means that the plugin has Docker's socket.
 	ForSwarm bool   // ForSwarm means that the plugin has SCOPE=global.
+	Service  bool   // Service means that weft is no managed plugin, and so cannot get that socket.
 	HasUFW   bool
 	HostDNS  []netip.Addr // HostDNS lists the servers in the host's resolv.conf.
 	Host     hostinfo.Topology
@@ -164,7 +165,7 @@ func (n network) withoutSubnet() network {
 func (c Command) createOverlay(ctx context.Context, r Request) error {
 	if r.given.hasDNS() && c.SwapsAddresses && !c.HasNames {
 		return fmt.Errorf("-o dns=true: before Docker 29, names need Docker's socket, with which the plugin controls the host; "+
-			"first type %s%s, or leave the option out", c.Sudo, r.socketCommand())
+			"leave the option out, or first %s", c.installation(r).Adapt("type "+c.Sudo+grantSocket))
 	}
 	s, err := c.awaitSurvey(ctx, r.given)
 	if err != nil {

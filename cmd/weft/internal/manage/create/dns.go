@@ -4,6 +4,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/ipam/options"
 )
 
@@ -19,8 +20,12 @@ func (n network) allowsDNS() bool {
 
 func (n network) servesNames() bool { return n.hasDNS() && n.gateway.IsValid() }
 
-// socketCommand returns the command that gives the plugin Docker's socket.
-func (r Request) socketCommand() string { return r.withPlugin("weft install --docker-socket") }
+// grantSocket is the command that gives the plugin Docker's socket.
+const grantSocket = "weft install --docker-socket"
+
+func (c Command) installation(r Request) remedy.Installation {
+	return remedy.Installation{Service: c.Service, Plugin: r.plugin}
+}
 
 // withPlugin adds the request's --plugin to a command.
 func (r Request) withPlugin(command string) string {
@@ -37,7 +42,10 @@ func (c Command) namesAdvice(r Request, n network) []string {
 	if c.HasNames || !c.SwapsAddresses {
 		return []string{intro, update}
 	}
-	return []string{intro, "  " + r.socketCommand(), update, "Whoever controls the plugin then controls the host."}
+	if c.Service {
+		return []string{"Containers on different hosts reach each other by address. With the service, names need Docker 29."}
+	}
+	return []string{intro, "  " + c.installation(r).Adapt(grantSocket), update, "Whoever controls the plugin then controls the host."}
 }
 
 // warnOfLostDNS names the servers of dockerd's setting dns that weft's DNS server does not query.

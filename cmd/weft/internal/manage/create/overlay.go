@@ -247,7 +247,7 @@ func (c Command) overlaySummary(r Request, n network, s cluster.Survey) (lines [
 	}
 	before := "`weft cluster join`"
 	if n.servesNames() && c.HasNames {
-		before += " and, for names, `" + r.socketCommand() + "`"
+		before += " and, for names, `" + c.installation(r).Adapt(grantSocket) + "`"
 	}
 	return append(lines, "This is its only host so far. On the others, after "+before+":", "  "+r.line())
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // withEnginePools returns the settings of a new plugin. In a first installation, POOLS follows Docker's
@@ -34,7 +35,8 @@ func (in Installation) withEnginePools(ctx context.Context) (settings.Values, er
 	}
 	setting, unusable := enginedefaults.Pools(pools)
 	for _, base := range unusable {
-		in.Host.Warn(fmt.Sprintf("Docker's address pool %s: weft cannot share it; choose ranges with weft set POOLS=CIDR:SIZE", base))
+		command := remedy.Installation{Plugin: in.Name}.Adapt("weft set POOLS=CIDR:SIZE")
+		in.Host.Warn(fmt.Sprintf("Docker's address pool %s: weft cannot share it; choose ranges with %s", base, command))
 	}
 	if setting == "" {
 		return given, nil
