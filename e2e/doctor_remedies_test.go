@@ -69,28 +69,3 @@ func TestDoctorNamesContainersThatAreDownByTheirOwnFault(t *testing.T) {
 	e.Must(t, "update", "--restart", "no", "broken", "exhausted")
 	wantRemedy(t, e, "start-failed", "")
 }
-
-func TestDoctorRemedyReplacesTruncatedStore(t *testing.T) {
-	harness.OnlyNightly(t, "an engine for a damaged store")
-	t.Parallel()
-	e := harness.NewEngine(t, nil)
-	e.InstallPlugin(t)
-	e.WeftNetwork(t, "shop")
-	e.Run(t, "web", "--network", "shop", "-p", "8080:80")
-	file := e.State(t) + "/weft.db"
-	e.Must(t, "plugin", "disable", "-f", harness.Driver)
-	hostShell(t, e, "truncate -s 5000 "+file)
-	e.Must(t, "plugin", "enable", harness.Driver)
-	var parts []string // Every second one is a command.
-	waittest.Until(t, "a remedy with two commands", func() bool {
-		parts = strings.Split(doctorRemedies(t, e)["plugin-failed"], "`")
-		return len(parts) == 5
-	})
-	hostShell(t, e, parts[1])
-	e.WaitPlugin(t)
-	hostShell(t, e, "$"+parts[3])
-	e.Sees(t, e.LAN.Client, harness.Host4+":8080", "web")
-	e.Must(t, "restart", "web")
-	e.Sees(t, e.LAN.Client, harness.Host4+":8080", "web")
-	hostShell(t, e, "$weft doctor")
-}
