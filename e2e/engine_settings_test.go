@@ -111,8 +111,8 @@ func TestEngineSettingsAreFollowedOrReported(t *testing.T) {
 	t.Log("an existing installation keeps its setting, also after the plugin was removed by force")
 	h.Must(t, "rm", "-f", "web")
 	h.says(t, "set POOLS=")
-	h.says(t, install, "nothing is changed", "do: weft set "+pools)
+	h.says(t, install, "nothing is changed", "do: type weft set "+pools)
 	h.Must(t, "plugin", "disable", "-f", harness.PluginName)
 	h.Must(t, "plugin", "rm", "-f", harness.PluginName)
-	h.says(t, install, "do: weft set "+pools)
+	h.says(t, install, "do: type weft set "+pools)
 }
