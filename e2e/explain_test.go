@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -72,7 +73,7 @@ networks:
 		h.Must(t, "network", "connect", "shop_default", "shop-db-1")
 	}
 	resolves(t, commandsIn(t, h.Engine, "shop-web-1"), "db", "127.0.0.11", "NXDOMAIN")
-	explainSays(t, h.Engine, "web", "db:80", "the name db does not resolve", "Do: docker compose up -d --force-recreate\nexit status 1")
+	explainSays(t, h.Engine, "web", "db:80", "the name db does not resolve", ": docker compose up -d --force-recreate\nexit status 1")
 	explainSays(t, h.Engine, "web", "shop-db-1:80", "reaches", "Note:", "--force-recreate\n<nil>")
 	up(harness.Driver, "--force-recreate")
 	explainSays(t, h.Engine, "web", "db:80", "reaches shop-db-1:80.\n<nil>")
@@ -86,7 +87,7 @@ networks:
 
 func (h ufwHost) checkUFWBlocksDNS(t *testing.T) {
 	t.Helper()
-	const rule = "Do: ufw allow in on wfb+ to any port 53\n"
+	const rule = "whatever their addresses: ufw allow in on wfb+ to any port 53\n"
 	h.LAN.Client.Serve(t, "tcp:443")
 	h.Serve(t, "tcp:7000")
 	h.WeftNetwork(t, "named", "--subnet", "10.47.0.0/24", "--gateway", "10.47.0.1", "--ipv6", "--subnet", "fd47::/64", "--gateway", "fd47::1", "-o", "dns=true")
@@ -104,7 +105,9 @@ func (h ufwHost) checkUFWBlocksDNS(t *testing.T) {
 		explainSays(t, h.Engine, "agent", vpnSite+":53/udp", "dropped by ufw", "port 4795", "port 4796"),
 		explainSays(t, h.Engine, "builtin", "host:7000", "ufw allow in on docker0 to any port 7000 proto tcp"),
 	}
-	h.ufw(t, strings.Join(remedies, "\n"))
+	for _, advice := range remedies {
+		h.ufw(t, remedy.Commands(advice)[0])
+	}
 	resolves(t, commandsIn(t, h.Engine, "app"), "lan.site.test", "127.0.0.11", harness.Client4)
 	explainSays(t, h.Engine, "app", "lan.site.test:443", "app reaches")
 	explainSays(t, h.Engine, "agent", vpnSite+":443", "agent reaches")
@@ -171,8 +174,7 @@ func TestFlowsResumeAfterWgQuickGatewayRestarts(t *testing.T) {
 	e.Must(t, "restart", "vpn")
 	explainSays(t, e, "web", vpnSite+":7001/udp", "does not reach", "before the egress gateway vpn had its NAT rule")
 	do := explainSays(t, e, "web", vpnSite, "does not reach", "--zone 1\nexit status 1")
-	_, command, _ := strings.Cut(do, "): ")
-	e.Must(t, "exec", "vpn", "sh", "-ec", command)
+	hostShell(t, e, remedy.Commands(do)[0])
 	flowsArrive()
 
 	configure(append(postUp, awaitFlows)...)

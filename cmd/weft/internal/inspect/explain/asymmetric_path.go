@@ -23,7 +23,8 @@ func (w *pathCheck) noteAsymmetricPath(a *Answer) {
 	if !arrived || direct || out.Name != record.OwnLink(from.Network) {
 		return
 	}
-	advice := "use this host's address on the card with its default route; or give it a free one of the subnet, and use that: " +
+	advice := "use this host's address on the card with its default route; or give it a free one of the subnet, which that LAN can reach too, " +
+		"and use that: " +
 		w.changeAdvice(from, "-o host_address=ADDRESS")
 	if near, ok := addressInSubnet(inside, slices.Concat(parent.Addrs, out.Addrs), w.From.Addr); ok {
 		advice = "use this host's address " + near.String()

@@ -73,7 +73,7 @@ func (w *pathCheck) sharedPolicyCause(chain string) (cause, bool) {
 	target, _ := w.publishedTarget()
 	return cause{Policy, from.NetworkName,
 		fmt.Sprintf("the policy of network %s, which has %s too, does not allow it", from.NetworkName, w.publisher.Name),
-		fmt.Sprintf("weft policy test %s %s %s %d; %s", w.From.Name, addr, w.proto(), target.Port(), w.policyTestCommand())}, true
+		fmt.Sprintf("weft policy test %s %s %s %d%s; %s", w.From.Name, addr, w.proto(), target.Port(), w.instanceFlag(w.From), w.policyTestCommand())}, true
 }
 
 // noteKeptSource names masquerade_bridges if the publisher sees another source than on a bridge of Docker's. No probe
@@ -86,7 +86,8 @@ func (f *Facts) noteKeptSource(a *Answer) {
 		return
 	}
 	remedy := f.changeAdvice(to, "-o "+record.OptionMasqueradeBridges+"=true")
-	note := fmt.Sprintf("%s sees the client at %s, not at its gateway as with Docker's bridge; if it serves only its own subnet: %s",
+	note := fmt.Sprintf("%s sees the client at %s, not at its gateway as with Docker's bridge; "+
+		"if it serves only its own subnet, and is to serve the containers of all bridges: %s",
 		f.publisher.Name, f.From.Addr, remedy)
 	a.Differs = cmp.Or(a.Differs, note)
 }

@@ -44,7 +44,7 @@ func (c *collector) chooseAddresses(ctx context.Context, v6 bool) error {
 func (c *collector) receiverAddr(v6 bool) netip.Addr {
 	if c.To.Kind == ThisHost { // prefer the host's address on the sender's bridge
 		w := &pathCheck{Facts: &c.Facts}
-		for _, e := range c.From.Endpoints {
+		for _, e := range c.outerEndpointsFirst(c.From) {
 			c.From.Addr = endpointAddr(e, v6)
 			if br, ok := w.ingressLink(c.From); ok {
 				if a := firstAddr([]nettrace.Link{br}, v6); a.IsValid() {
@@ -70,7 +70,7 @@ func (c *collector) receiverAddr(v6 bool) netip.Addr {
 			}
 		}
 	}
-	for _, e := range c.To.Endpoints {
+	for _, e := range c.outerEndpointsFirst(c.To) {
 		if n, _ := c.network(e.Network); n.Tenant() == "" { // no route leads into a tenant's network
 			return endpointAddr(e, v6)
 		}
@@ -100,7 +100,7 @@ func (c *collector) senderAddr() netip.Addr {
 	if a := c.From.View.Route.Source; a.IsValid() && !a.IsUnspecified() {
 		return a
 	}
-	for _, e := range c.From.Endpoints {
+	for _, e := range c.outerEndpointsFirst(c.From) {
 		if a := own(e); a.IsValid() {
 			return a
 		}

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -11,6 +12,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -85,6 +87,7 @@ func newCollector(src Sources, q Question) *collector {
 	c.lookedUp = q.resolved.IsValid()
 	c.timeouts = src.Timeouts
 	c.engineNetworks = src.Engine.Networks
+	c.instances = src.instancesByNetwork()
 	for _, h := range src.Hosts {
 		c.Networks = append(c.Networks, h.Networks...)
 		c.Endpoints = append(c.Endpoints, h.Endpoints...)
@@ -96,6 +99,20 @@ func newCollector(src Sources, q Question) *collector {
 		}
 	}
 	return c
+}
+
+// instancesByNetwork returns the instance of each network's plugin, or nothing if there is only one plugin.
+func (src Sources) instancesByNetwork() map[string]string {
+	if len(src.Hosts) < 2 {
+		return nil
+	}
+	instances := map[string]string{}
+	for _, h := range src.Hosts {
+		for _, n := range h.Networks {
+			instances[n.ID] = cmp.Or(h.Instance, datapath.DefaultInstance)
+		}
+	}
+	return instances
 }
 
 func (c *collector) close() {
@@ -166,6 +183,7 @@ func (c *collector) open(ctx context.Context, e *engine.Engine, s *Side, contain
 		return nil, err
 	}
 	s.autoRemove = details.HostConfig.AutoRemove
+	s.publishes = publishesPorts(details)
 	p, err := nettrace.Of(details.State.Pid)
 	if err == nil && p.Same(c.here) {
 		s.Kind = ThisHost // the container uses the host's network

@@ -7,7 +7,7 @@ import (
 )
 
 func TestReceiverWithoutNetworkIsTheCulprit(t *testing.T) {
-	for service, want := range map[bool]string{false: "docker network connect NETWORK b", true: "docker compose up -d --force-recreate"} {
+	for service, want := range map[bool]string{false: "docker network connect NETWORK b", true: recreateProjectAdvice} {
 		f := facts()
 		f.Outcome = Facts{}.Outcome
 		f.From.Addr = netip.Addr{}

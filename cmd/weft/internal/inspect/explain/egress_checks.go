@@ -56,20 +56,24 @@ func (w *pathCheck) checkEgress() {
 	}
 }
 
-// egressRefused returns the cause for a receiver that egress_allow lacks. An entry without a port opens all of them,
-// so the remedy says that.
+// egressRefused returns the cause for a receiver that egress_allow lacks. An entry counts for the whole network, and
+// opens all ports unless it has one, so the remedy says that.
 func (f *Facts) egressRefused() cause {
 	from, _ := f.From.endpoint()
 	_, list := f.egressAllowlist()
 	entry := f.To.Addr.String()
-	lead := "to allow all traffic to that address: "
+	allowed := "all traffic to that address"
 	if f.Port != 0 && !f.UDP {
 		if f.site() && !list.Name(f.To.Name, f.Port) {
 			entry = f.To.Name
 		}
 		entry = net.JoinHostPort(entry, fmt.Sprint(f.Port))
-		lead = ""
+		allowed = "that"
 	}
-	do := lead + f.changeAdvice(from, netchange.Option("egress_allow", list.String()+","+entry))
+	do := fmt.Sprintf("to allow %s for all containers of network %s: %s",
+		allowed, from.NetworkName, f.changeAdvice(from, netchange.Option("egress_allow", list.String()+","+entry)))
+	if f.To.Kind == Container { // With an entry, weft would still keep two bridges apart.
+		do = f.joinAdvice()
+	}
 	return cause{EgressRefused, from.NetworkName, fmt.Sprintf("egress_allow of network %s does not allow it", from.NetworkName), do}
 }

@@ -49,10 +49,10 @@ func (w *pathCheck) closedByGateway(code health.Code) (c cause, ok bool) {
 		c.do = "that is by design; run the service in a container on network " + from.NetworkName
 	case w.To.Kind == Address && (a.IsPrivate() || sharedSpace.Contains(a)):
 		c.why += "private addresses, such as the LAN's, are closed to it"
-		c.do = "for one behind the tunnel: " + w.routeAdvice(from, a)
+		c.do = "if it is behind the tunnel, and all containers of the network may reach it: " + w.routeAdvice(from, a)
 	case w.To.Kind == Container && len(w.commonNetworks()) == 0:
 		c.why += "other networks are closed to it"
-		c.do = "connect both to a network with --internal"
+		c.do = w.joinAdvice()
 	default:
 		return c, false
 	}

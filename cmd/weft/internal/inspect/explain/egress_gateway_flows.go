@@ -60,6 +60,7 @@ func (f *Facts) zoneRemedy() string {
 	if f.To.Addr.Is6() {
 		program = "ip6tables"
 	}
-	return fmt.Sprintf("run this in %s, now and at each start after its MASQUERADE rule (wg-quick: as the last PostUp): "+
-		"%s -t raw -A OUTPUT -j CT --zone 1; %[2]s -t raw -A PREROUTING -j CT --zone 1", f.WayOut.Name, program)
+	rule := fmt.Sprintf("docker exec %s %s -t raw -A", f.WayOut.Name, program)
+	return fmt.Sprintf("let %s add these rules at each start, after its MASQUERADE rule (wg-quick: as the last PostUp); for now: "+
+		"%s OUTPUT -j CT --zone 1 && %[2]s PREROUTING -j CT --zone 1", f.WayOut.Name, rule)
 }

@@ -43,7 +43,7 @@ func TestEgressGatewayFaultsGetTheirRemedy(t *testing.T) {
 			f.To.Kind = ThisHost
 			f.Seen[AtHost] = []nettrace.Seen{{Family: "inet", Table: "weft", Chain: "diverted_input", Dropped: true}}
 		},
-		"with --internal": func(f *Facts) {
+		"create a network with --internal": func(f *Facts) {
 			f.To.Kind, f.To.State, f.From.View.Route.Error = Container, "running", "unreachable"
 		},
 		"or connect it with --driver-opt group=vpn": func(f *Facts) { f.WayOut = Side{} },

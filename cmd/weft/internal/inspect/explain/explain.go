@@ -132,13 +132,17 @@ func (w *pathCheck) checkRunning() {
 			return
 		}
 		if s.Kind == Container && s.State != "running" {
-			w.block(s.Name, cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), remedy.Start(s.Name).Text("")})
+			w.block(s.Name, cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), w.startAdvice(s)})
 			return
 		}
 	}
 	for _, s := range []Side{w.From, w.To} {
 		switch {
 		case s.Kind != Container:
+		case networkNames(s) == "none":
+			w.block(s.Name, cause{AddressMissing, s.Name, s.Name + " has --network none",
+				fmt.Sprintf("docker network disconnect none %s && %s", s.Name, connectAdvice(s))})
+			return
 		case s.Name != w.To.Name && !w.To.Addr.IsValid() && w.To.Kind == Container: // The sender's address depends on the receiver's.
 			w.pass(s.Name, "runs")
 		case !s.Addr.IsValid() && len(s.Endpoints) > 0 && !w.To.Addr.IsValid():
@@ -149,7 +153,7 @@ func (w *pathCheck) checkRunning() {
 				w.ipv6Advice(s)})
 			return
 		case !s.Addr.IsValid():
-			w.block(s.Name, cause{AddressMissing, s.Name, s.Name + " is on no network", "docker network connect NETWORK " + s.Name})
+			w.block(s.Name, cause{AddressMissing, s.Name, s.Name + " is on no network", connectAdvice(s)})
 			return
 		default:
 			w.pass(s.Name, "runs")
@@ -157,11 +161,34 @@ func (w *pathCheck) checkRunning() {
 	}
 }
 
+// connectAdvice says how a container without a network gets one. Only the user knows which it belongs on.
+func connectAdvice(s Side) string {
+	return "docker network connect NETWORK " + s.Name + "; all members of that network then reach it, and on a LAN network all devices"
+}
+
+// startAdvice says how to start a container that does not run.
+func (f *Facts) startAdvice(s Side) string {
+	if s.State == "restarting" {
+		return "find out why it ends: docker logs " + s.Name
+	}
+	advice := remedy.Start(s.Name).Text("")
+	for _, e := range s.Endpoints {
+		if e.Network != "" && len(f.engineNetworks) > 0 && f.engineNetwork(e).ID == "" {
+			return fmt.Sprintf("%s; if that fails because its network %s was removed: weft doctor", advice, e.NetworkName)
+		}
+	}
+	return advice
+}
+
+// recreateProjectAdvice says how Compose connects a project's containers again.
+const recreateProjectAdvice = "to recreate the project's containers, which keep only their volumes, " +
+	"type in its directory, with all its files: docker compose up -d --force-recreate"
+
 // detachedServiceCause explains a container of Compose without a network. docker start would leave it so.
 func detachedServiceCause(s Side) cause {
 	c := cause{
 		AddressMissing, s.Name, s.Name + " is on no network, as when docker compose -f skips an override and replaces the network",
-		"docker compose up -d --force-recreate, with all files of the project; see also weft doctor",
+		recreateProjectAdvice + "; see also weft doctor",
 	}
 	if s.State != "running" {
 		c.code = NotRunning
@@ -183,7 +210,7 @@ func (w *pathCheck) checkCommonNetwork() {
 	w.block(w.From.Name, cause{
 		NoCommonNetwork, w.From.Name,
 		fmt.Sprintf("%s is on %s, and %s on %s: no network in common", w.From.Name, networkNames(w.From), w.To.Name, networkNames(w.To)),
-		fmt.Sprintf("docker network connect %s %s", w.To.Endpoints[0].NetworkName, w.From.Name),
+		w.joinAdvice(),
 	})
 }
 
@@ -199,9 +226,9 @@ func (w *pathCheck) checkLANToBridge() {
 	}
 	from, _ := w.From.endpoint()
 	to, _ := w.To.endpoint()
-	do := fmt.Sprintf("docker network connect %s %s; or publish the port with -p, and use an address of this host", to.NetworkName, w.From.Name)
+	do := w.joinAdvice() + "; or " + publishAdvice + ", and use an address of this host"
 	if n, known := w.network(from.Network); known && n.Options["host_access"] != "true" {
-		do += ", which needs host access: " + w.changeAdvice(from, hostAccessFlag)
+		do += "; that needs host access, " + w.hostAccessAdvice(from)
 	}
 	w.block(w.From.Name, cause{NetworksApart, to.NetworkName,
 		fmt.Sprintf("%s is on the LAN, which reaches the containers of network %s only at published ports", w.From.Name, to.NetworkName), do})

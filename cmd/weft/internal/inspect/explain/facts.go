@@ -30,6 +30,9 @@ type Facts struct {
 	// engineNetworks has all of Docker's networks, whatever their driver.
 	engineNetworks []engine.Network
 
+	// instances has the plugin's instance by network ID, if commands need --instance.
+	instances map[string]string
+
 	// enginePorts has the ports that the engine publishes for the receiver, if that is in a tenant's network.
 	enginePorts []engine.Port
 
@@ -85,7 +88,10 @@ type Side struct {
 	Addr  netip.Addr
 	// detachedService is set for a container of a Compose service that has lost all its networks.
 	detachedService bool
-	autoRemove      bool // whether the running container has --rm
+	autoRemove      bool   // whether the running container has --rm
+	publishes       bool   // whether the running container has -p or -P
+	inProject       bool   // whether Compose has created the container
+	alias           string // the container's Compose service, unless other containers have that name too
 	// Endpoints connect the container to its networks. There are none if it uses the host's network.
 	Endpoints []engine.Endpoint
 	View      nettrace.View // the side's namespace, with its route to the other side; empty if the side is only an address

@@ -69,7 +69,7 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 	to, _ := w.To.endpoint()
 	for _, e := range []engine.Endpoint{to, from} {
 		if n, ok := w.network(e.Network); ok && n.Internal && s.Chain == "forward" {
-			return cause{InternalNetwork, e.NetworkName, fmt.Sprintf("network %s is internal: weft lets nothing in or out", e.NetworkName), w.connectCommand()}
+			return w.internalDropCause(e)
 		}
 	}
 	by, _ := w.egressAllowlist()
@@ -93,11 +93,10 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 		}
 		return cause{Policy, name, fmt.Sprintf("the policy of network %s does not allow it", name), w.policyTestCommand()}
 	case s.Chain == "to_bridge" && from.Network == to.Network:
-		return cause{ContainersApart, to.NetworkName, fmt.Sprintf("network %s keeps its containers apart (enable_icc=false)", to.NetworkName),
-			"publish the port; or " + w.changeAdvice(to, iccFlag)}
+		return w.containersApartCause()
 	case s.Chain == "to_bridge" && from.Network != "":
 		return cause{NetworksApart, to.NetworkName, fmt.Sprintf("weft keeps networks %s and %s apart", from.NetworkName, to.NetworkName),
-			w.connectCommand() + "; or publish the port with -p"}
+			w.joinAdvice() + "; or " + publishAdvice}
 	case s.Chain == "to_bridge" && w.routedMode(w.To):
 		return w.routedDropCause()
 	case s.Chain == "diverted_input" || s.Chain == "diverted_forward":
@@ -106,13 +105,13 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 		}
 		return cause{EgressRefused, from.NetworkName,
 			fmt.Sprintf("network %s leaves only through a container, and this host is closed to it", from.NetworkName),
-			w.connectCommand()}
+			w.joinAdvice()}
 	case s.Chain == "to_ports_only" || s.Chain == "ports_only_sockets":
 		e := to
 		if s.Back {
 			e = from
 		}
-		return cause{NoHostAccess, e.NetworkName, fmt.Sprintf("network %s has no host access", e.NetworkName), w.changeAdvice(e, hostAccessFlag)}
+		return cause{NoHostAccess, e.NetworkName, fmt.Sprintf("network %s has no host access", e.NetworkName), w.hostAccessAdvice(e)}
 	case s.Chain == "guard":
 		return cause{Filtered, "weft", "weft switched forwarding on, and forwards only for containers", w.guardRemedy()}
 	}
@@ -148,22 +147,22 @@ func (w *pathCheck) policyTestCommand() string {
 		to, port = b.Addr().String(), b.Port() // policy rules match the container's port, not the published one
 	}
 	command := fmt.Sprintf("weft policy test %s %s", w.From.Name, to)
-	if port == 0 {
-		return command
+	if port != 0 {
+		command += fmt.Sprintf(" %s %d", w.proto(), port)
 	}
-	return fmt.Sprintf("%s %s %d", command, w.proto(), port)
+	return command + w.instanceFlag(w.To, w.publisher, w.From)
 }
 
-// connectCommand returns the command that connects both sides to one network.
-func (w *pathCheck) connectCommand() string {
-	if len(w.To.Endpoints) == 0 || w.From.Kind != Container {
-		return "connect both to one network: docker network connect NETWORK CONTAINER"
+// internalDropCause returns the cause of a drop at the edge of an endpoint's internal network.
+func (w *pathCheck) internalDropCause(e engine.Endpoint) cause {
+	c := cause{code: InternalNetwork, culprit: e.NetworkName, why: fmt.Sprintf("network %s is internal: weft lets nothing in or out", e.NetworkName)}
+	if w.From.Kind == Container {
+		c.do = w.letOutAdvice()
+		return c
 	}
-	e, ok := w.To.endpoint()
-	if !ok {
-		e = w.To.Endpoints[0]
-	}
-	return fmt.Sprintf("docker network connect %s %s", e.NetworkName, w.From.Name)
+	c.do = fmt.Sprintf("run a proxy on network %s and a second one, and publish its port, which opens it to the LAN; "+
+		"%s itself would get a way out with a second network", e.NetworkName, w.To.Name)
+	return c
 }
 
 // owners identifies programs by the prefixes of their chains and tables.

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
@@ -17,7 +18,8 @@ func (w *pathCheck) allowCommand(owner string, s nettrace.Seen) string {
 	case s.Back:
 		return ""
 	case owner == "firewalld" && belongsInZone(link):
-		return "weft install, which sets up firewalld's zone: docs/firewall.md, firewalld"
+		return "to have firewalld trust all of weft's bridges, whose containers then reach every port of this host " +
+			"(docs/firewall.md#firewalld): weft install"
 	case owner != "ufw" || w.Port == 0 || strings.Contains(chain, "-user-") || !s.UFW: // a new rule would come too late
 		return ""
 	case strings.HasSuffix(chain, "input"):
@@ -33,35 +35,44 @@ func belongsInZone(link nettrace.Link) bool {
 	return strings.HasPrefix(link.Name, datapath.BridgePrefix) || strings.HasPrefix(link.Name, datapath.EncryptedLinkPrefix)
 }
 
-// ufwInputCommand returns the rule of ufw that admits the packet from a link to this host.
+// ufwInputCommand returns the rule of ufw that admits the packet from a link to this host. A container's address may
+// change, so a wider rule follows for it.
 func (w *pathCheck) ufwInputCommand(link nettrace.Link) string {
-	source := "from " + w.From.Addr.String()
-	if w.From.Kind == Container && link.Kind == "bridge" {
-		source = "in on " + link.Name
+	from := "from " + w.From.Addr.String()
+	if w.From.Kind != Container || link.Kind != "bridge" {
+		return w.ufwInputRule(from)
 	}
-	if w.redirected() {
-		return fmt.Sprintf("ufw allow %s to any port %d; ufw allow %[1]s to any port %[3]d proto tcp", source, datapath.NamesPort, datapath.ForwarderPort)
+	senders, links := "the containers on "+link.Name, link.Name
+	if w.Port == stubresolver.Port && !w.redirected() && strings.HasPrefix(link.Name, datapath.BridgePrefix) {
+		senders, links = "the containers on all of weft's bridges", datapath.BridgePrefix+"+"
 	}
-	if w.Port != stubresolver.Port {
-		return fmt.Sprintf("ufw allow %s to any port %d proto %s", source, w.Port, w.proto())
+	return fmt.Sprintf("%s; or, for %s, whatever their addresses: %s", w.ufwInputRule("in on "+link.Name+" "+from), senders, w.ufwInputRule("in on "+links))
+}
+
+// ufwInputRule returns the command that lets a source reach the port that receives the packet.
+func (w *pathCheck) ufwInputRule(source string) string {
+	switch {
+	case w.redirected():
+		return fmt.Sprintf("ufw allow %s to any port %d && ufw allow %[1]s to any port %[3]d proto tcp", source, datapath.NamesPort, datapath.ForwarderPort)
+	case w.Port == stubresolver.Port:
+		return fmt.Sprintf("ufw allow %s to any port %d", source, w.Port)
 	}
-	if strings.HasPrefix(link.Name, datapath.BridgePrefix) {
-		source = "in on " + datapath.BridgePrefix + "+"
-	}
-	return fmt.Sprintf("ufw allow %s to any port %d", source, w.Port)
+	return fmt.Sprintf("ufw allow %s to any port %d proto %s", source, w.Port, w.proto())
 }
 
 // ufwRouteCommand returns the rule of ufw that forwards the packet. ufw sees a published port after DNAT.
 func (w *pathCheck) ufwRouteCommand() string {
-	port := w.Port
-	if behind, ok := w.publishedTarget(); ok {
-		port = behind.Port()
+	target, published := w.publishedTarget()
+	if !published {
+		target = netip.AddrPortFrom(w.To.Addr, w.Port)
 	}
-	to := "any"
-	if _, ok := w.hostAccessLink(); ok {
-		to = w.To.Addr.String()
+	rule := func(to string) string {
+		return fmt.Sprintf("ufw route allow from %s to %s port %d proto %s", w.From.Addr, to, target.Port(), w.proto())
 	}
-	return fmt.Sprintf("ufw route allow from %s to %s port %d proto %s", w.From.Addr, to, port, w.proto())
+	if _, onLAN := w.hostAccessLink(); onLAN || w.To.Kind == Address {
+		return rule(target.Addr().String())
+	}
+	return fmt.Sprintf("%s; or, for port %d of all containers and whatever else this host routes to: %s", rule(target.Addr().String()), target.Port(), rule("any"))
 }
 
 // legacyRemedy returns the remedy for a drop by iptables-legacy, whose chains a trace does not show.

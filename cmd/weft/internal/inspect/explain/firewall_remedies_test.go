@@ -14,7 +14,7 @@ func TestHostFirewallDropGetsItsCommand(t *testing.T) {
 		"ufw status verbose":                            {Chain: "ufw-user-input", Rule: 1, UFW: true},
 		"iptables -vnL INPUT":                           {Family: "ip", Table: "filter", Chain: "INPUT", Rule: 7, UFW: true},
 		"weft install":                                  {Table: "firewalld", Chain: "filter_INPUT", Rule: 5},
-		"if the rules are ufw's: ufw allow in on wfb1":  {Family: "inet", Hook: "receiving"},
+		"ufw's: ufw allow in on wfb1 from 10.1.0.2 to":  {Family: "inet", Hook: "receiving"},
 	} {
 		f := facts()
 		f.Host.Links[0].Name = "wfb1"

@@ -6,6 +6,8 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 )
 
 // checkHostAccess explains a failed probe between this host and a LAN network without host access.
@@ -16,7 +18,7 @@ func (w *pathCheck) checkHostAccess() {
 	}
 	e, _ := s.endpoint()
 	why := fmt.Sprintf("Linux passes no traffic between %s and the containers' interfaces on it, and network %s has no host access", parent, e.NetworkName)
-	do := w.changeAdvice(e, hostAccessFlag)
+	do := w.hostAccessAdvice(e)
 	if router := w.routerBetween(); router.IsValid() {
 		if w.stoppedAtReceiver() || w.delivered() {
 			return // the router has passed it, so a later check decides
@@ -26,9 +28,50 @@ func (w *pathCheck) checkHostAccess() {
 		if port, _, ok := w.published(func(_, own uint16) bool { return own == w.Port }); ok {
 			advice += fmt.Sprintf("; or use the published port, host:%d%s", port, w.suffix())
 		}
-		do = advice + "; or, to bypass the router's rules: " + do
+		do = advice + "; or, to bypass the router's rules and " + do
+	} else if safer := w.adviceWithoutHostAccess(e); safer != "" {
+		do = safer + "; or, " + do
 	}
 	w.block("host", cause{NoHostAccess, e.NetworkName, why, do})
+}
+
+// adviceWithoutHostAccess says how the sender reaches only the receiver, whose endpoint on a LAN is e, or returns "".
+func (w *pathCheck) adviceWithoutHostAccess(e engine.Endpoint) string {
+	n, known := w.network(e.Network)
+	canPublish := known && !n.Internal && n.Tenant() == "" && w.blockingOption(e) == ""
+	switch {
+	case w.To.Kind != Container:
+	case w.From.Kind == Container:
+		return w.joinAdvice()
+	case w.From.Kind == ThisHost && w.Port != 0 && canPublish:
+		return fmt.Sprintf("to reach only that port, at a free port of 127.0.0.1: weft publish %s 127.0.0.1::%d%s%s",
+			w.To.Name, w.Port, w.suffix(), w.instanceFlag(w.To))
+	}
+	return ""
+}
+
+// hostAccessAdvice says how an endpoint's network gets host access, and what that opens. It begins with "to".
+func (f *Facts) hostAccessAdvice(e engine.Endpoint) string {
+	if n, _ := f.network(e.Network); n.Tenant() != "" {
+		return fmt.Sprintf("to connect this host with tenant %s, which cannot have host access, use a router", n.Tenant())
+	}
+	lead := fmt.Sprintf("to let all containers of network %s reach this host, and be reached by it, its bridges and its VPN clients", e.NetworkName)
+	flags := "-o host_access=true"
+	if option := f.blockingOption(e); option != "" {
+		lead += ", and by each other"
+		flags += " -o " + option + "=bridge"
+	}
+	return lead + ": " + f.changeAdvice(e, flags)
+}
+
+// blockingOption returns the option of an endpoint's network that rules out host access and published ports, or "".
+func (f *Facts) blockingOption(e engine.Endpoint) string {
+	for _, option := range []string{"macvlan_mode", "ipvlan_flag"} {
+		if value := input.Keyword(f.engineNetwork(e).Options[option]); value != "" && value != "bridge" {
+			return option
+		}
+	}
+	return ""
 }
 
 // routerBetween returns the first router on the path between this host and a LAN container, or the zero Addr.

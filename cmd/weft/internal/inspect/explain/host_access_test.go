@@ -26,7 +26,7 @@ func TestRouterIsNamedBeforeHostAccess(t *testing.T) {
 		"no-host-access blue: allow it on the router 192.0.2.1; or use the published port, host:8554; or": func(f *Facts) { f.From = host },
 
 		"no-host-access blue: allow it on the router 10.1.0.1; or, to bypass": func(f *Facts) { f.To = host },
-		"no-host-access blue: weft network update blue -o host_access=true": func(f *Facts) {
+		"no-host-access blue: to let all containers of network blue reach this host": func(f *Facts) {
 			f.To = host
 			f.Back.Via = netip.Addr{}
 		},

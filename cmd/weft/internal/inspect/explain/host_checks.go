@@ -109,10 +109,8 @@ func (w *pathCheck) repairRemedy(command string) string {
 func (w *pathCheck) checkIsolation() {
 	_, a, ok := w.hostLink(w.From)
 	_, b, ok2 := w.hostLink(w.To)
-	e, _ := w.To.endpoint()
 	if ok && ok2 && a.Master != 0 && a.Master == b.Master && a.Isolated && b.Isolated {
-		w.block("host", cause{ContainersApart, e.NetworkName, fmt.Sprintf("network %s keeps its containers apart (enable_icc=false)", e.NetworkName),
-			"publish the port; or " + w.changeAdvice(e, iccFlag)})
+		w.block("host", w.containersApartCause())
 		return
 	}
 	w.checkHostAccess()
@@ -190,7 +188,8 @@ func (w *pathCheck) checkForwarding(back bool) {
 	case ok && l.Strict:
 		w.block("host", cause{SourceCheck, l.Name,
 			fmt.Sprintf("%s arrives on %s, but this host's route to %s leads elsewhere, and rp_filter is strict", what, l.Name, sender.Addr),
-			fmt.Sprintf("ip route get %s; then fix the route, or: sysctl -w net.ipv4.conf.%s.rp_filter=2", sender.Addr, l.Name)})
+			fmt.Sprintf("ip route get %s; then fix the route; or, to let %s accept every source address that this host has a route to: "+
+				"sysctl -w net.ipv4.conf.%s.rp_filter=2", sender.Addr, l.Name, strings.ReplaceAll(l.Name, ".", "/"))})
 	}
 }
 

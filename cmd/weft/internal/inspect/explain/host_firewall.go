@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
@@ -26,20 +27,21 @@ func (w *pathCheck) withHostFirewallRule(at Where, drop nettrace.Seen, c cause) 
 	}
 	for _, n := range w.Networks {
 		hasTarget := slices.ContainsFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Contains(target.Addr()) })
-		link := n.Link
-		var only netip.Addr
+		var do string
 		switch {
 		case hasTarget && n.Options[record.OptionHostFirewall] == "true":
 			c.why += fmt.Sprintf("; network %s has host_firewall=true", hoststatus.Title(n))
+			do = fmt.Sprintf("%s; or, for port %d of all containers of the network, whatever their addresses: %s",
+				w.forwardAcceptCommand(drop, n.Link, target.Addr(), target.Port()), target.Port(),
+				w.forwardAcceptCommand(drop, n.Link, netip.Addr{}, target.Port()))
 		case hasTarget && n.Options["host_access"] == "true" && !published:
-			link = record.OwnLink(n.ID)
-			only = target.Addr()
 			c.why += fmt.Sprintf("; the host's firewall decides which other machines reach network %s through this host", hoststatus.Title(n))
+			do = w.forwardAcceptCommand(drop, record.OwnLink(n.ID), target.Addr(), target.Port())
 		default:
 			continue
 		}
 		if drop.Rule == 0 && c.culprit != "ufw" { // ufw has commands of its own
-			c.do = w.forwardAcceptCommand(drop, link, only, target.Port())
+			c.do = do
 		}
 	}
 	return c
@@ -79,7 +81,7 @@ func (w *pathCheck) hostAccessLink() (string, bool) {
 func (w *pathCheck) guardRemedy() string {
 	link, ok := w.hostAccessLink()
 	if !ok || !w.To.Addr.Is6() {
-		return "weft set FORWARD_GUARD=off if this host is to forward for all"
+		return "to make this host a router between all its networks, for every machine that its firewall admits" + w.guardOffAdvice()
 	}
 	rule := fmt.Sprintf("ip6tables -A FORWARD -o %s -s %s -d %s", link, w.From.Addr, w.To.Addr)
 	if w.Port != 0 {
@@ -87,4 +89,13 @@ func (w *pathCheck) guardRemedy() string {
 	}
 	return "make this host a router for this path (docs/lan.md#host-access): " +
 		"ip6tables -P FORWARD DROP; " + rule + " -j ACCEPT; sysctl -w net.ipv6.conf.all.forwarding=1"
+}
+
+// guardOffAdvice ends a sentence with the way to turn the forwarding guard off.
+func (f *Facts) guardOffAdvice() string {
+	driver := f.localDriver()
+	if isService(driver) {
+		return ", write FORWARD_GUARD=off in /etc/default/weft, and type: systemctl restart weft"
+	}
+	return ": weft set FORWARD_GUARD=off" + netchange.PluginFlag(driver)
 }

@@ -11,9 +11,9 @@ import (
 
 func TestDropByHostFirewallNamesOptionAndRule(t *testing.T) {
 	for want, drop := range map[string]nettrace.Seen{
-		"iptables -A FORWARD -o wfb1 -s 192.0.2.9 -p tcp --dport 80 -j ACCEPT":              {Family: "ip", Table: "filter", Chain: "FORWARD"},
-		"nft add rule inet own forward oifname wfb1 ip saddr 192.0.2.9 tcp dport 80 accept": {Family: "inet", Table: "own", Chain: "forward"},
-		"nft -a list chain inet own bans":                                                   {Family: "inet", Table: "own", Chain: "bans", Rule: 1},
+		"iptables -A FORWARD -o wfb1 -s 192.0.2.9 -d 10.1.0.2 -p tcp --dport 80 -j ACCEPT":                    {Family: "ip", Table: "filter", Chain: "FORWARD"},
+		"nft add rule inet own forward oifname wfb1 ip saddr 192.0.2.9 ip daddr 10.1.0.2 tcp dport 80 accept": {Family: "inet", Table: "own", Chain: "forward"},
+		"nft -a list chain inet own bans": {Family: "inet", Table: "own", Chain: "bans", Rule: 1},
 	} {
 		w := &pathCheck{Facts: &Facts{
 			From: Side{Kind: Address, Addr: netip.MustParseAddr("192.0.2.9")},
@@ -28,7 +28,7 @@ func TestDropByHostFirewallNamesOptionAndRule(t *testing.T) {
 			}},
 		}}
 		w.explainDrop(AtHost, drop)
-		if w.stop.do != want || !strings.Contains(w.stop.why, "host_firewall=true") {
+		if !strings.HasPrefix(w.stop.do, want) || !strings.Contains(w.stop.why, "host_firewall=true") {
 			t.Errorf("%+v, want %s", *w.stop, want)
 		}
 	}

@@ -23,7 +23,8 @@ func (w *pathCheck) checkHostToTenant() {
 		return
 	}
 	e, _ := w.To.endpoint()
-	do := "connect it to a network without a tenant: docker network connect NETWORK " + w.To.Name
+	do := fmt.Sprintf("to let this host and %s reach each other, at all ports: %s", w.To.Name,
+		w.newNetworkCommand(w.unusedNetworkName("host-to-"+w.To.Name), "--internal", w.To.Name))
 	if n.Egress == record.EgressEngine && !n.Internal {
 		do = w.enginePortRemedy()
 	}
@@ -50,5 +51,5 @@ func (w *pathCheck) enginePortRemedy() string {
 		}
 		return fmt.Sprintf("use its published port, %s", netip.AddrPortFrom(addr, p.HostPort))
 	}
-	return "publish the port: create " + w.To.Name + " again with -p"
+	return "publish the port to this host alone: create " + w.To.Name + " again with -p 127.0.0.1::PORT"
 }

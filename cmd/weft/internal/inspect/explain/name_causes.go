@@ -34,17 +34,17 @@ func (l *lookup) containerCause(receiver *engine.Container, at netip.Addr) cause
 		c.do = fmt.Sprintf("use the address, or run %s with --add-host %s:%s", sender, l.name, at)
 	case slices.Equal(common, []string{"bridge"}):
 		c.why += "Docker serves no names on its default bridge"
-		c.do = "connect both to another network: docker network connect NETWORK CONTAINER"
+		c.do = l.facts.joinAdvice()
 	case len(common) == 0 && len(l.sender.Endpoints) > 0:
 		c.code, c.culprit = NoCommonNetwork, sender
 		c.why += "the containers have no network in common"
-		c.do = fmt.Sprintf("docker network connect %s %s", receiver.Endpoints[0].NetworkName, sender)
+		c.do = l.facts.joinAdvice()
 	case !l.embedded:
 		c.why += fmt.Sprintf("/etc/resolv.conf in %s lacks Docker's DNS server, %s", sender, embeddedDNS)
 		c.do = "do not mount or rewrite that file; set other servers with --dns"
 	case l.name != receiver.Name:
 		c.why += receiver.Name + " lacks its service's alias, as when Compose changes a network without recreating the containers"
-		c.do = "docker compose up -d --force-recreate"
+		c.do = "use the name " + receiver.Name + "; or, " + recreateProjectAdvice
 	case len(l.Addrs) > 0:
 		c.why += "another container or a search domain has the same name"
 		c.do = fmt.Sprintf("write %s.NETWORK, or rename one of the two", l.name)
@@ -120,7 +120,8 @@ func (l *lookup) settingsCause() cause {
 	case len(l.networks) > 0 && len(l.networks) == len(l.sender.Endpoints) && !external:
 		c.code, c.culprit = InternalNetwork, l.sender.Endpoints[0].NetworkName
 		c.why += ", which is only on internal networks"
-		c.do = "connect the container to a network without --internal too: docker network connect NETWORK " + sender
+		c.do = fmt.Sprintf("to let %s reach only that site%s, run it with --dns on a second network that has egress_allow (docs/egress.md); or, %s",
+			sender, l.facts.From.portsOpenToo(), l.facts.letOutEverywhereAdvice())
 	case len(l.servers) > 0 && l.hasOption("egress_allow"):
 		c.do = "weft status refused; if the name leads to a private address, egress_allow must list that too"
 	case len(l.servers) > 0:

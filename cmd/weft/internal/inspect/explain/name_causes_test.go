@@ -27,13 +27,15 @@ func TestUnresolvedContainerNameGetsItsRemedy(t *testing.T) {
 		"b.NETWORK":             func(l *lookup, _ *engine.Container) { l.Addrs = []netip.Addr{far} },
 		"--network-alias":       func(_ *lookup, to *engine.Container) { to.Endpoints = nil },
 		"--add-host b:10.1.0.3": func(_ *lookup, to *engine.Container) { to.Endpoints = endpointOn("host") },
-		"connect red a":         func(_ *lookup, to *engine.Container) { to.Endpoints = endpointOn("red") },
-		"to another network": func(l *lookup, to *engine.Container) {
+		"connect a-to-b b":      func(_ *lookup, to *engine.Container) { to.Endpoints = endpointOn("red") },
+		"connect a-to-b a": func(l *lookup, to *engine.Container) {
 			l.sender.Endpoints, to.Endpoints = endpointOn("bridge"), endpointOn("bridge")
 		},
 	} {
 		l, to := failedLookup(), &engine.Container{Name: "b", Service: "db", Endpoints: endpointOn("blue")}
 		change(l, to)
+		l.facts.From = containerSide(&engine.Engine{}, l.sender)
+		l.facts.To = Side{Name: to.Name, Named: true, Endpoints: to.Endpoints}
 		if c := l.containerCause(to, addr2); !strings.Contains(c.do, want) {
 			t.Errorf("%+v, want %q", c, want)
 		}
@@ -43,7 +45,7 @@ func TestUnresolvedContainerNameGetsItsRemedy(t *testing.T) {
 func TestUnresolvedSiteGetsTheRemedyOfItsNetwork(t *testing.T) {
 	for want, n := range map[string]status.Network{
 		"a server that it reaches": {},
-		"without --internal":       {Internal: true},
+		"only that site":           {Internal: true},
 		"a public address":         {Options: map[string]string{"egress_allow": "a.test"}},
 		"--dns 10.1.0.1":           {Options: map[string]string{"dns": "true"}, Subnets: []status.Subnet{{Gateway: "10.1.0.1"}}},
 	} {

@@ -28,7 +28,7 @@ func askContainer(ctx context.Context, src Sources, q Question, receiver *engine
 		return a.stoppedBy(l.containerCause(receiver, a.ToAddress)), nil
 	}
 	a = a.withLookup(l)
-	if receiver.Service == "" || receiver.Service == q.To || a.Differs != "" {
+	if receiver.Service == "" || receiver.Service == q.To || a.Differs != "" || receiver.Project.Name != l.sender.Project.Name {
 		return a, nil
 	}
 	q.To = receiver.Service // programs use the service's name, while `docker ps` shows the container's

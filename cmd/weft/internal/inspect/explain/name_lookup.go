@@ -33,6 +33,7 @@ type lookup struct {
 	advertised   bool             // whether another host has a container with the name
 	mayWithhold  bool             // whether Docker may have failed the query without forwarding it
 	withheldFrom netip.Addr       // a server that has the name, but to which Docker does not forward the query
+	facts        Facts            // the sender, the receiver if it is a container, and the networks, for advice
 }
 
 // lookUp resolves the receiver's name as a program in the sender does. It returns nil if there is nothing to look up:
@@ -59,6 +60,10 @@ func lookUp(ctx context.Context, src Sources, q Question) (*lookup, error) {
 	l.noResolver = src.lacksResolver(config, sender.Endpoints)
 	l.advertised = src.remoteAddress(q).IsValid()
 	l.autoRemove = details.HostConfig.AutoRemove
+	l.facts = newCollector(src, q).Facts
+	l.facts.From = containerSide(src.Engine, sender)
+	l.facts.From.publishes = publishesPorts(details)
+	l.facts.To, _, _ = resolveSide(src.Engine, q.To) // The receiver need not be a container.
 	l.embedded = slices.Contains(config.Servers, embeddedDNS)
 	if l.embedded {
 		l.servers = config.Upstreams

@@ -12,10 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-const (
-	hostAccessFlag = "-o host_access=true"
-	iccFlag        = "-o " + plugin.OptionICC + "=true"
-)
+// publishAdvice is the advice to publish a port.
+const publishAdvice = "publish the port with -p, which opens it to the LAN too"
 
 // engineNetwork returns what Docker knows about an endpoint's network.
 func (f *Facts) engineNetwork(e engine.Endpoint) engine.Network {
@@ -37,6 +35,27 @@ func (f *Facts) changeAdvice(e engine.Endpoint, flag string) string {
 	own, _ := f.network(e.Network)
 	return netchange.Advice(f.engineNetwork(e), own, flag)
 }
+
+// containersApartCause returns the cause for two containers of a network with enable_icc=false.
+func (f *Facts) containersApartCause() cause {
+	e, _ := f.To.endpoint()
+	return cause{ContainersApart, e.NetworkName, fmt.Sprintf("network %s keeps its containers apart (enable_icc=false)", e.NetworkName),
+		fmt.Sprintf("%s; or, to let all containers of network %s reach each other: %s",
+			f.joinAdvice(), e.NetworkName, f.changeAdvice(e, netchange.Option(plugin.OptionICC, "true")))}
+}
+
+// instanceFlag returns the flag that chooses the plugin of the first side that has one, or "" if commands need none.
+func (f *Facts) instanceFlag(sides ...Side) string {
+	for _, s := range sides {
+		if e, _ := s.endpoint(); f.instances[e.Network] != "" {
+			return " --instance " + f.instances[e.Network]
+		}
+	}
+	return ""
+}
+
+// isService reports whether a driver is weft as a systemd service. The name of a managed plugin has a tag.
+func isService(driver string) bool { return driver != "" && !strings.Contains(driver, ":") }
 
 // mtuAdvice says how to lower the MTU of the sender's network, or of the receiver's if the sender is no container.
 func (f *Facts) mtuAdvice() string {

@@ -2,6 +2,7 @@ package explain
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
@@ -23,7 +24,7 @@ func TestHostAccessToMacvlanTakesOneCommand(t *testing.T) {
 		if driver == "macvlan" {
 			f.Networks = nil
 		}
-		if a := Explain(f); a.Code != NoHostAccess || a.Do != want {
+		if a := Explain(f); a.Code != NoHostAccess || !strings.HasSuffix(a.Do, "its VPN clients: "+want) {
 			t.Errorf("%s: got %s and %q, want %q", driver, a.Code, a.Do, want)
 		}
 	}
@@ -39,7 +40,7 @@ func TestEgressRemedyKeepsTheList(t *testing.T) {
 		f.To = to
 		f.Port = 22
 		f.Networks[0].Options = map[string]string{"egress_allow": "*.a.test"}
-		if got, want := f.egressRefused().do, "weft network update blue -o egress_allow='"+list+"'"; got != want {
+		if got, want := f.egressRefused().do, "all containers of network blue: weft network update blue -o egress_allow='"+list+"'"; !strings.HasSuffix(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 		if _, err := allowlist.Parse(list); err != nil {

@@ -48,7 +48,7 @@ func (w *pathCheck) checkOverlap() {
 	e, _ := w.To.endpoint()
 	w.block(w.From.Name, cause{NetworksApart, e.NetworkName,
 		fmt.Sprintf("%s is on network %s, and for %s, %s is an address of its own network", w.To.Name, e.NetworkName, w.From.Name, w.To.Addr),
-		"publish the port with -p, or connect both to a network with another subnet"})
+		w.joinAdvice() + "; or " + publishAdvice})
 }
 
 // ofOtherTenant reports whether a link of the host is the bridge, or a port, of a network on which the receiver's address

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -29,7 +30,8 @@ type Layer struct {
 // Ping probes each layer between both sides, the lowest first. The last layer is the end-to-end path that q names.
 func Ping(ctx context.Context, src Sources, q Question, count uint) ([]Layer, error) {
 	if q.UDP {
-		return nil, QuestionError{fmt.Errorf("%s:%d/udp: UDP has no reply to wait for; use weft explain", q.To, q.Port)}
+		to := net.JoinHostPort(q.To, fmt.Sprint(q.Port)) + "/udp"
+		return nil, QuestionError{fmt.Errorf("%s: UDP has no reply to wait for; type: weft explain %s %[1]s", to, q.From)}
 	}
 	q.resolved = src.remoteAddress(q)
 	if note := src.duplicateNameNote(q); note != "" && src.Say != nil {

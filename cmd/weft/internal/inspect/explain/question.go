@@ -117,13 +117,31 @@ func resolveSide(e *engine.Engine, word string) (Side, *engine.Container, error)
 	case len(found) > 1:
 		return Side{}, nil, fmt.Errorf("%s: stands for %s and %s; write the container's name", word, found[0].Name, found[1].Name)
 	case len(found) == 1:
-		c := found[0]
-		side := Side{Kind: Container, Name: c.Name, Named: err != nil, State: c.State.Status, Addr: addr, Endpoints: c.Endpoints}
-		side.detachedService = c.Project.Name != "" && c.Detached()
-		return side, c, nil
+		side := containerSide(e, found[0])
+		side.Named, side.Addr = err != nil, addr
+		return side, found[0], nil
 	case err == nil:
 		return Side{Kind: Address, Name: addr.String(), Addr: addr}, nil, nil
 	}
 	return Side{}, nil, fmt.Errorf("%s: %w; `docker ps -a` lists names; for this host write \"host\", "+
 		"for everything else an IP address or, as the receiver, a name with a dot", word, errNoContainer)
+}
+
+// containerSide returns a container as a side that the user has named.
+func containerSide(e *engine.Engine, c *engine.Container) Side {
+	s := Side{Kind: Container, Name: c.Name, Named: true, State: c.State.Status, Endpoints: c.Endpoints}
+	s.inProject = c.Project.Name != ""
+	s.detachedService = s.inProject && c.Detached()
+	isNamesake := func(other engine.Container) bool {
+		return other.Name == c.Service || other.Service == c.Service && other.ID != c.ID
+	}
+	if !slices.ContainsFunc(e.Containers, isNamesake) {
+		s.alias = c.Service
+	}
+	return s
+}
+
+// publishesPorts reports whether an inspected container has -p or -P.
+func publishesPorts(c engine.Container) bool {
+	return len(c.HostConfig.PortBindings) > 0 || c.HostConfig.PublishAllPorts
 }

@@ -34,7 +34,7 @@ func (w *pathCheck) checkListener() {
 	case loopback != "":
 		w.block(w.To.Name, cause{LoopbackOnly, w.target(),
 			fmt.Sprintf("the program at port %d %s listens at %s only, which nobody else reaches", w.Port, w.To.location(), loopback),
-			"set the program's listen address to 0.0.0.0"})
+			w.listenAddressAdvice()})
 	case w.Outcome == nettrace.Refused || w.behindPort || w.passed(AtTo, false, "received") || w.To.Kind == ThisHost && w.passed(AtHost, false, "received"):
 		if _, own, ok := w.published(func(host, own uint16) bool { return host == w.Port && own != host }); ok {
 			w.block(w.To.Name, cause{NotListening, w.target(),
@@ -71,10 +71,19 @@ func (w *pathCheck) listenPort() uint16 {
 	return w.Port
 }
 
+// listenAddressAdvice returns the remedy for a program that listens only on loopback.
+func (w *pathCheck) listenAddressAdvice() string {
+	if w.To.Kind == ThisHost {
+		return fmt.Sprintf("let the program listen at %s too; 0.0.0.0 would open it at all addresses of this host, also to the LAN", w.To.Addr)
+	}
+	return "set the program's listen address to 0.0.0.0, which opens the port on all networks of " + w.To.Name
+}
+
 // listenerRemedy returns the remedy for a port without a listener.
 func (w *pathCheck) listenerRemedy() string {
 	if w.To.Kind == ThisHost {
-		return fmt.Sprintf("publish the port with -p %d:PORT or `weft publish`, or start the program; `weft status endpoints` lists published ports", w.Port)
+		return fmt.Sprintf("start the program; or publish a container's port with -p %d:PORT, which opens it to the LAN too; "+
+			"`weft status endpoints` lists published ports", w.Port)
 	}
 	return fmt.Sprintf("check that the program is running, and on which port: docker logs %s", w.To.Name)
 }
@@ -94,9 +103,19 @@ func (w *pathCheck) checkReturnRoute() {
 	if !ok || r.Local || w.To.Kind != Container || in.Index == out.Index {
 		return
 	}
-	do := fmt.Sprintf("docker network disconnect NETWORK %s, for the one behind %s, or contact it at an address there", w.To.Name, out.Name)
 	why := fmt.Sprintf("packets for %s arrive on %s, but its answers to %s leave by %s", w.To.Name, in.Name, w.From.Addr, out.Name)
-	w.block(w.To.Name, cause{OtherWayBack, w.To.Name, why, do})
+	w.block(w.To.Name, cause{OtherWayBack, w.To.Name, why, w.returnRouteAdvice(in, out)})
+}
+
+// returnRouteAdvice returns the remedy for a receiver that gets packets on one link, and replies on another.
+func (w *pathCheck) returnRouteAdvice(in, out nettrace.Link) string {
+	for _, e := range w.To.Endpoints {
+		addr := endpointAddr(e, w.To.Addr.Is6())
+		if l, ok := w.To.View.With(addr); ok && l.Index == out.Index {
+			return fmt.Sprintf("contact it at %s; or, to cut it off from network %s: docker network disconnect %[2]s %s", addr, e.NetworkName, w.To.Name)
+		}
+	}
+	return fmt.Sprintf("give %s a route to %s through %s, which bypasses %s", w.To.Name, w.From.Addr, in.Name, out.Name)
 }
 
 // delivered reports whether a UDP probe arrived at a program, which need not reply.

@@ -67,16 +67,24 @@ func (a Answer) merge(b Answer) Answer {
 	}
 	switch {
 	case b.Reachable:
-		a.Code, a.Culprit, a.Do = Unexplained, "", "weft ping "+a.From+" "+a.To
+		a.Code, a.Culprit, a.Do = Unexplained, "", a.pingCommand()
 		a.Why = fmt.Sprintf("%s has answered on its host, and the answer does not arrive here", a.To)
 	case b.Code != NotArriving:
 		a.Code, a.Culprit, a.Why, a.Do = b.Code, b.Culprit, "on its host, "+b.Why, "there: "+b.Do
 	case a.Code == NoAnswerElsewhere || a.Code == Unexplained:
 		a.Code, a.Culprit = NoAnswerElsewhere, b.To
 		a.Why += ", nor did it arrive on the other host"
-		a.Do = "check the network between the hosts: weft ping " + a.From + " " + a.To
+		a.Do = "check the network between the hosts: " + a.pingCommand()
 	}
 	return a
+}
+
+// pingCommand returns the command that probes the layers of the answer's path. It takes no UDP port.
+func (a Answer) pingCommand() string {
+	if strings.HasSuffix(a.To, "/udp") {
+		return "weft ping " + a.From + " " + a.ToAddress.String()
+	}
+	return "weft ping " + a.From + " " + a.To
 }
 
 const (

@@ -97,7 +97,8 @@ func (w *pathCheck) checkArrival() {
 			do = fmt.Sprintf("if it uses the published port, ask for host:%d", p)
 		}
 		if w.UDP && w.To.Kind == ThisHost {
-			do += fmt.Sprintf("; broadcasts are not watched, and need an input rule in the host's firewall, such as: ufw allow %d/udp", w.Port)
+			do += fmt.Sprintf("; broadcasts are not watched, and need an input rule in the host's firewall, "+
+				"such as: ufw allow from %s to any port %d proto udp", w.From.Addr, w.Port)
 		}
 		if c, ok := w.unannounced(w.To); ok {
 			do = c.why + ": " + c.do

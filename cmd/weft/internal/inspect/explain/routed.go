@@ -27,7 +27,7 @@ func (f *Facts) routedDropCause() cause {
 			fmt.Sprintf("ip route get %s; then check the routes that this host imports", f.From.Addr)}
 	}
 	return cause{Filtered, "weft", fmt.Sprintf("network %s admits other addresses than its own only at published ports", to.NetworkName),
-		"publish the port with -p or `weft publish`"}
+		"publish the port with -p, which opens it to every machine that has a route to this host"}
 }
 
 // unannounced returns why routers have no route to a container, if weft does not announce it.
@@ -37,7 +37,8 @@ func (f *Facts) unannounced(s Side) (cause, bool) {
 		switch {
 		case e.ID != own.ID:
 		case e.Announcement == record.Drained:
-			return cause{NotAnnounced, s.Name, s.Name + " is drained, so routers have no route to it", "weft drain --undo " + s.Name}, true
+			return cause{NotAnnounced, s.Name, s.Name + " is drained, so routers have no route to it",
+				"to let all clients reach it again: weft drain --undo " + s.Name + f.instanceFlag(s)}, true
 		case e.Announcement == record.Waiting:
 			return cause{NotAnnounced, s.Name, s.Name + " is not announced until its health check passes",
 				"docker ps; the check must need nothing beyond this host"}, true

@@ -27,19 +27,22 @@ func (w *pathCheck) checkSender() {
 		w.pass(w.From.Name, "sends to %s %s, by %s from %s", w.To.Addr, via, l.Name, w.From.Addr)
 		return
 	}
+	w.block(w.From.Name, w.noRouteCause())
+}
+
+// noRouteCause returns why the sender has no route to the receiver.
+func (w *pathCheck) noRouteCause() cause {
 	if c, ok := w.closedByGateway(NoRoute); ok {
-		w.block(w.From.Name, c)
-		return
+		return c
 	}
-	for _, e := range w.From.Endpoints {
-		if n, ok := w.network(e.Network); ok && n.Internal {
-			w.block(w.From.Name, cause{InternalNetwork, e.NetworkName,
-				fmt.Sprintf("network %s is internal, so %s has no route to %s", e.NetworkName, w.From.Name, w.To.Addr),
-				"connect the container to a network without --internal too: docker network connect NETWORK " + w.From.Name})
-			return
-		}
+	if by, list := w.egressAllowlist(); by != "" && !w.listed(list) { // Private addresses get a route only from the list.
+		return w.egressRefused()
 	}
-	w.block(w.From.Name, cause{NoRoute, w.From.Name, fmt.Sprintf("%s has no route to %s", w.From.Name, w.To.Addr), routeRemedy(w.From)})
+	if e, ok := w.From.endpoint(); ok && w.isInternal(e) {
+		return cause{InternalNetwork, e.NetworkName,
+			fmt.Sprintf("network %s is internal, so %s has no route to %s", e.NetworkName, w.From.Name, w.To.Addr), w.letOutAdvice()}
+	}
+	return cause{NoRoute, w.From.Name, fmt.Sprintf("%s has no route to %s", w.From.Name, w.To.Addr), routeRemedy(w.From)}
 }
 
 // checkInterface checks that a container's interface has its address and is up.

@@ -92,7 +92,7 @@ func (w *pathCheck) checkSLAAC() {
 	assigned := endpointAddr(e, !slaac.IsPlaceholder(e.IPv6))
 	do := fmt.Sprintf("use the address that %s has from Docker, %s", s.Name, assigned)
 	if n, _ := w.network(e.Network); n.Options["host_access"] != "true" {
-		do += ", which needs host access: " + w.changeAdvice(e, hostAccessFlag)
+		do += "; that needs host access, " + w.hostAccessAdvice(e)
 	}
 	w.block("host", cause{NoHostAccess, e.NetworkName,
 		fmt.Sprintf("%s has given itself %s, as by SLAAC, and host access covers only the addresses that Docker assigns", s.Name, s.Addr), do})
@@ -134,16 +134,22 @@ func (f *Facts) adviseThreadRoutes(a *Answer) {
 	}
 }
 
-// ipv6Advice says how a container without IPv6 gets it.
+// ipv6Advice says how a container reaches an address of an IP family that it lacks.
 func (w *pathCheck) ipv6Advice(s Side) string {
+	if w.To.Addr.Is4() {
+		return "use an IPv6 address"
+	}
+	const lead = "use an IPv4 address; or, to give all containers of network %s IPv6 addresses, %s: "
 	i := slices.IndexFunc(s.Endpoints, w.onHostLAN)
 	if i < 0 {
-		return "use an IPv4 address; or " + w.changeAdvice(s.Endpoints[0], netchange.IPv6)
+		e := w.outerEndpointsFirst(s)[0]
+		return fmt.Sprintf(lead, e.NetworkName, "to which their published ports lead too") + w.changeAdvice(e, netchange.IPv6)
 	}
 	e := s.Endpoints[i]
+	advice := w.changeAdvice(e, netchange.IPv6)
 	if w.engineNetwork(e).Labels.ComposeVersion != "" {
 		subnet := slaac.SubnetFor(e.NetworkName)
-		return w.networkAdvice(e, fmt.Sprintf("create network %s with --ipv6 and, beside its IPv4 subnet, --subnet %s", e.NetworkName, subnet))
+		advice = w.networkAdvice(e, fmt.Sprintf("create network %s with --ipv6 and, beside its IPv4 subnet, --subnet %s", e.NetworkName, subnet))
 	}
-	return "use an IPv4 address; or " + w.changeAdvice(e, netchange.IPv6)
+	return fmt.Sprintf(lead, e.NetworkName, "which only the router's firewall closes to the internet") + advice
 }

@@ -1,0 +1,90 @@
+package explain
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// factsWithDriver returns the facts of two containers on separate networks. Docker knows the sender's with a driver.
+func factsWithDriver(driver string) Facts {
+	f := facts()
+	f.Outcome = nettrace.Silent
+	f.To.Endpoints[0].Network, f.To.Endpoints[0].NetworkName = "n2", "red"
+	f.engineNetworks = []engine.Network{{ID: "n1", Name: "blue", Driver: driver, Scope: "local"}}
+	return f
+}
+
+func TestAdviceToJoinSuitsTheSituation(t *testing.T) {
+	for want, change := range map[string]func(*Facts){
+		"create -d net:2 --ipam-driver net:2 --internal": func(*Facts) {},
+		"docker network create --internal":               func(f *Facts) { f.engineNetworks[0].Scope = "swarm" },
+		"docker network connect a-to-b-2 b":              func(f *Facts) { f.engineNetworks[0].Name = "a-to-b" },
+		"docker service update --network-add":            func(f *Facts) { f.To.Name = "b.1." + strings.Repeat("x", 25) },
+	} {
+		f := factsWithDriver("net:2")
+		change(&f)
+		if a := Explain(f); a.Code != NoCommonNetwork || !strings.Contains(a.Do, want) {
+			t.Errorf("%s: %s; want %q", a.Code, a.Do, want)
+		}
+	}
+}
+
+func TestAmbiguousServiceNameBecomesNoAlias(t *testing.T) {
+	e := &engine.Engine{Containers: []engine.Container{
+		{ID: "1", Name: "shop-db-1", Service: "db"}, {ID: "2", Name: "blog-db-1", Service: "db"}, {ID: "3", Name: "shop-web-1", Service: "web"},
+	}}
+	for i, want := range []string{"", "", "web"} {
+		if got := containerSide(e, &e.Containers[i]); got.alias != want {
+			t.Errorf("%s: got the alias %q, want %q", got.Name, got.alias, want)
+		}
+	}
+}
+
+func TestAdviceSuitsTheKindOfInstallation(t *testing.T) {
+	for driver, want := range map[string]struct{ guard, aliases string }{
+		"weft:latest": {"weft set FORWARD_GUARD=off", "weft install --docker-socket"},
+		"net:2":       {"weft set FORWARD_GUARD=off --plugin net:2", "weft install --docker-socket --plugin net:2"},
+		"weft":        {"systemctl restart weft", "#dockers-socket)"},
+	} {
+		f := factsWithDriver(driver)
+		if got := (&pathCheck{Facts: &f}).guardRemedy(); !strings.HasSuffix(got, want.guard) {
+			t.Errorf("%s: got %q, want %q at its end", driver, got, want.guard)
+		}
+		l := lookup{facts: f, networks: []status.Network{{Mode: "overlay", Options: map[string]string{"dns": "true"}}}}
+		if got := l.aliasHint(); !strings.HasSuffix(got, want.aliases) {
+			t.Errorf("%s: got %q, want %q at its end", driver, got, want.aliases)
+		}
+	}
+}
+
+func TestCommandChoosesOneOfSeveralPlugins(t *testing.T) {
+	f := facts()
+	src := Sources{Hosts: []hoststatus.Host{{}, {Instance: "swarm"}}}
+	src.Hosts[1].Networks = f.Networks
+	f.instances = src.instancesByNetwork()
+	if got, want := (&pathCheck{Facts: &f}).policyTestCommand(), "weft policy test a b --instance swarm"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestPingIsAdvisedWithoutUDPPort(t *testing.T) {
+	here := Answer{From: "a", To: "b:53/udp", ToAddress: addr2}
+	if got, want := here.merge(Answer{Reachable: true}).Do, "weft ping a 10.1.0.3"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestStartIsAdvisedOnlyWhereItCanHelp(t *testing.T) {
+	for state, want := range map[string]string{"restarting": "docker logs b", "exited": "its network red was removed: weft doctor"} {
+		f := factsWithDriver("weft:latest")
+		f.To.State = state
+		if a := Explain(f); !strings.HasSuffix(a.Do, want) {
+			t.Errorf("%s: got %q, want %q at its end", state, a.Do, want)
+		}
+	}
+}
