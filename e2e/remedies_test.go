@@ -30,6 +30,7 @@ type remedyCase struct {
 	finding  string // the code that weft doctor reports, or ""
 	cause    string // the code that weft explain reports, or ""
 	question string // the arguments of weft explain
+	asksThen string // the arguments afterwards, if the remedy says to use another name or address
 	when     string // distinguishes the cases of one code
 
 	setUp step // makes networks and containers that work
@@ -46,6 +47,8 @@ type remedyCase struct {
 	leaves  []string // the other warnings and errors that doctor may have afterwards
 	check   step     // checks what the finding's absence does not prove
 	undo    step     // reverts changes to the hosts; the runner removes containers and networks
+
+	opensToLAN []string // what the LAN's client reaches only after a remedy of weft explain; see reachedFromLAN
 
 	beforeLanding bool // the case also runs outside of make nightly
 }
@@ -120,6 +123,7 @@ func (c remedyCase) run(u *siteUser) {
 	advice := c.advice(u)
 	u.t.Logf("the remedy: %s", advice)
 	c.wantWords(u.t, advice)
+	wantNothingOpened := c.watchLAN(u)
 	c.first.run(u)
 	for _, command := range c.commands(u.t, advice) {
 		u.pastes(command)
@@ -127,6 +131,7 @@ func (c remedyCase) run(u *siteUser) {
 
 	c.wantCured(u)
 	c.wantContainersRun(u, before)
+	wantNothingOpened.run(u)
 	c.check.run(u)
 }
 
@@ -175,7 +180,7 @@ func (c remedyCase) commands(t *testing.T, advice string) (selected []string) {
 func (c remedyCase) wantCured(u *siteUser) {
 	if c.cause != "" {
 		waittest.For(u.t, "the path works", func() error {
-			_, err := u.explains(c.question, "reachable")
+			_, err := u.explains(cmp.Or(c.asksThen, c.question), "reachable")
 			return err
 		})
 	}
