@@ -43,7 +43,7 @@ func (f *Facts) joinAdvice() string {
 
 // composeReminder returns a clause about the Compose file if one of the containers has one.
 func composeReminder(sides ...Side) string {
-	if !slices.ContainsFunc(sides, func(s Side) bool { return s.inProject }) {
+	if !slices.ContainsFunc(sides, func(s Side) bool { return s.project != "" }) {
 		return ""
 	}
 	return "; add the network to the Compose file too (`external: true`), or a new container will lack it"

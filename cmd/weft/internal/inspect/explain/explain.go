@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/internal/remedy"
 )
@@ -128,7 +129,7 @@ func (w *pathCheck) checkRunning() {
 			return
 		}
 		if s.detachedService {
-			w.block(s.Name, detachedServiceCause(s))
+			w.block(s.Name, w.detachedServiceCause(s))
 			return
 		}
 		if s.Kind == Container && s.State != "running" {
@@ -180,15 +181,23 @@ func (f *Facts) startAdvice(s Side) string {
 	return advice
 }
 
-// recreateProjectAdvice says how Compose connects a project's containers again.
-const recreateProjectAdvice = "to recreate the project's containers, which keep only their volumes, " +
-	"type in its directory, with all its files: docker compose up -d --force-recreate"
+// recreateProjectAdvice says how Compose connects the containers of a side's project again.
+func (f *Facts) recreateProjectAdvice(s Side) string {
+	var version string
+	for _, n := range f.engineNetworks {
+		if n.Labels.ComposeProject == s.project {
+			version = n.Labels.ComposeVersion
+		}
+	}
+	return "to recreate the project's containers, which keep only their volumes, type in its directory, with all its files: " +
+		compose.Program(version) + " up -d --force-recreate"
+}
 
 // detachedServiceCause explains a container of Compose without a network. docker start would leave it so.
-func detachedServiceCause(s Side) cause {
+func (f *Facts) detachedServiceCause(s Side) cause {
 	c := cause{
 		AddressMissing, s.Name, s.Name + " is on no network, as when docker compose -f skips an override and replaces the network",
-		recreateProjectAdvice + "; see also weft doctor",
+		f.recreateProjectAdvice(s) + "; see also weft doctor",
 	}
 	if s.State != "running" {
 		c.code = NotRunning

@@ -90,7 +90,7 @@ type Side struct {
 	detachedService bool
 	autoRemove      bool   // whether the running container has --rm
 	publishes       bool   // whether the running container has -p or -P
-	inProject       bool   // whether Compose has created the container
+	project         string // the container's Compose project, or ""
 	alias           string // the container's Compose service, unless other containers have that name too
 	// Endpoints connect the container to its networks. There are none if it uses the host's network.
 	Endpoints []engine.Endpoint

@@ -44,7 +44,7 @@ func (l *lookup) containerCause(receiver *engine.Container, at netip.Addr) cause
 		c.do = "do not mount or rewrite that file; set other servers with --dns"
 	case l.name != receiver.Name:
 		c.why += receiver.Name + " lacks its service's alias, as when Compose changes a network without recreating the containers"
-		c.do = "use the name " + receiver.Name + "; or, " + recreateProjectAdvice
+		c.do = "use the name " + receiver.Name + "; or, " + l.facts.recreateProjectAdvice(l.facts.To)
 	case len(l.Addrs) > 0:
 		c.why += "another container or a search domain has the same name"
 		c.do = fmt.Sprintf("write %s.NETWORK, or rename one of the two", l.name)

@@ -130,8 +130,8 @@ func resolveSide(e *engine.Engine, word string) (Side, *engine.Container, error)
 // containerSide returns a container as a side that the user has named.
 func containerSide(e *engine.Engine, c *engine.Container) Side {
 	s := Side{Kind: Container, Name: c.Name, Named: true, State: c.State.Status, Endpoints: c.Endpoints}
-	s.inProject = c.Project.Name != ""
-	s.detachedService = s.inProject && c.Detached()
+	s.project = c.Project.Name
+	s.detachedService = s.project != "" && c.Detached()
 	isNamesake := func(other engine.Container) bool {
 		return other.Name == c.Service || other.Service == c.Service && other.ID != c.ID
 	}

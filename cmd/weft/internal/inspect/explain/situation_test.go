@@ -88,3 +88,12 @@ func TestStartIsAdvisedOnlyWhereItCanHelp(t *testing.T) {
 		}
 	}
 }
+
+func TestProjectIsRecreatedWithItsOwnCompose(t *testing.T) {
+	f := factsWithDriver("weft:latest")
+	f.engineNetworks[0].Labels.ComposeProject = "shop"
+	f.engineNetworks[0].Labels.ComposeVersion = "1.29.2"
+	if got := f.recreateProjectAdvice(Side{project: "shop"}); !strings.HasSuffix(got, ": docker-compose up -d --force-recreate") {
+		t.Errorf("got %q", got)
+	}
+}

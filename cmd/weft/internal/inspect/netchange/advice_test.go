@@ -14,6 +14,7 @@ func TestAdviceIsACommandOnlyWhereOneWorks(t *testing.T) {
 		update  = "weft network update lan "
 		migrate = "weft migrate --network lan "
 		create  = "create network lan again with "
+		move    = "move the containers to a network that you create with "
 	)
 	lan := engine.Network{Name: "lan", Driver: "weft:latest", Scope: "local"}
 	served := lan
@@ -37,7 +38,7 @@ func TestAdviceIsACommandOnlyWhereOneWorks(t *testing.T) {
 		"swarm":            {engine.Network{Name: "lan", Scope: "swarm"}, bridge, mtu, create + mtu},
 		"Docker's macvlan": {engine.Network{Name: "lan", Driver: "macvlan"}, status.Network{}, mtu, migrate + mtu},
 		"another alias":    {engine.Network{Name: "lan", Driver: "net:2"}, bridge, mtu, update + mtu + " --plugin net:2"},
-		"default bridge":   {engine.Network{Name: "bridge", Driver: "bridge"}, status.Network{}, IPv6, "move the containers to a network that you create with --ipv6"},
+		"default bridge":   {engine.Network{Name: "bridge", Driver: "bridge"}, status.Network{}, IPv6, move + IPv6},
 		"another driver":   {engine.Network{Name: "lan", Driver: "other"}, status.Network{}, mtu, create + mtu},
 	} {
 		if got := Advice(c.docker, c.own, c.flag); got != c.want {
