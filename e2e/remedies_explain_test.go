@@ -17,6 +17,9 @@ func readmeSite(t *testing.T) site {
 	t.Helper()
 	s := oneHostSite(t)
 	e := s.hosts[0]
+	if _, err := newSiteUser(t, s).tries("docker compose version"); err != nil {
+		(&pageReader{t: t, one: e}).installsCompose()
+	}
 	s.dhcp = e.LAN.DHCPHost(t)
 	e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
 	e.LAN.Client.Net(t, "ip", "addr", "add", privateServer, "dev", "lo")
@@ -39,14 +42,14 @@ const (
 var joinCases = []remedyCase{
 	{
 		cause: "no-common-network", when: "in the README", question: "cache pihole:80", beforeLanding: true,
-		setUp: startReadmeProject,
-		says:  []string{ownNetwork, "at all ports", "Compose file"}, types: []string{createNetwork},
+		setUp: startReadmeProject, leaves: beforeDocker29,
+		says: []string{ownNetwork, "at all ports", "Compose file"}, types: []string{createNetwork},
 		check: inOrder(staysClosed("cache", lanServer), lanNoticesCacheOnLAN),
 	},
 	{
 		cause: "no-common-network", when: "to a service", question: "pihole cache:80",
-		setUp: startReadmeProject,
-		says:  []string{"--alias cache"}, types: []string{createNetwork},
+		setUp: startReadmeProject, leaves: beforeDocker29,
+		says: []string{"--alias cache"}, types: []string{createNetwork},
 		check: staysClosed("cache", lanServer),
 	},
 	{
@@ -92,11 +95,14 @@ var joinCases = []remedyCase{
 	},
 	{
 		cause: "name-unknown", when: "of a service", question: "app cache:80",
-		setUp: startReadmeProject,
+		setUp: startReadmeProject, leaves: beforeDocker29,
 		fault: shell("docker network disconnect shop_back shop-cache-1; docker network connect shop_back shop-cache-1"),
 		says:  []string{"use the name shop-cache-1", "keep only their volumes"}, types: []string{"docker compose up"},
 	},
 }
+
+// beforeDocker29 has the warning that the README announces for DHCP with older engines.
+var beforeDocker29 = []string{"address-unpinned"}
 
 var startContainersApart = shell("network apart -o com.docker.network.bridge.enable_icc=false; start web --network apart; start db --network apart")
 
