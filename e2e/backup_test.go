@@ -204,6 +204,7 @@ func (b hostBackup) checkReturned(t *testing.T, e *harness.Engine) {
 		t.Errorf("the warning stays: %s", status)
 	}
 	e.CheckAddresses(t)
+	wantNoWarningOfDoctor(t, e)
 	// Docker refuses this if a network has an endpoint of the old host.
 	runScript(t, e, "docker rm -f $(docker ps -aq); docker network rm lan apps")
 }

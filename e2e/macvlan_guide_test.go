@@ -121,6 +121,7 @@ func (r macvlanReader) movesSharedNetwork(command string) string {
 
 func (r macvlanReader) checksHostAccess() {
 	r.wantOutput(r.types(r.page.next("weft explain")), "host reaches")
+	wantNoWarningOfDoctor(r.t, r.e)
 }
 
 // wantOutput checks that a command has printed each line of the guide's block that has a text.

@@ -66,6 +66,7 @@ func followReverseProxyGuide(t *testing.T, proxy guideProxy) {
 	m.types(r.next("proxy/compose.yaml up"))
 	wantAppBehindProxy(t, e, strings.ReplaceAll(r.next("curl"), "192.168.1.10", harness.Host4))
 	r.wantText(m.types("sudo weft ps"), "443->443")
+	wantNoWarningOfDoctor(t, e)
 
 	m.types(toTestLAN(r.next("--lan")))
 	beforePorts, _, _ := strings.Cut(files[proxy.name], "    ports:")
@@ -74,6 +75,7 @@ func followReverseProxyGuide(t *testing.T, proxy guideProxy) {
 	request := toTestLAN(r.next("curl"))
 	r.wantNoBlockLeft()
 	wantAppBehindProxy(t, e, request)
+	wantNoWarningOfDoctor(t, e)
 	if listed := m.types("sudo weft ps"); strings.Contains(listed, "->") {
 		t.Errorf("the proxy still has ports of the host:\n%s", listed)
 	}

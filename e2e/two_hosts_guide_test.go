@@ -45,6 +45,7 @@ func TestTwoHostsGuideCommandsWork(t *testing.T) {
 		all[0].WaitPlugin(t)
 		tunnel.up(t, 0)
 		r.awaitsSite()
+		wantNoWarningOfDoctor(t, all...)
 		all.End(t)
 	})
 }
@@ -103,6 +104,7 @@ func (r *twoHostsReader) joinsAndStartsContainers() {
 	r.wantNoBlockLeft()
 	r.awaitsSite()
 	r.wantText(r.host2.types("sudo weft explain front site:80"), "front reaches site:80")
+	wantNoWarningOfDoctor(r.t, r.host1.e, r.host2.e)
 }
 
 func (r *twoHostsReader) awaitsSite() {

@@ -77,6 +77,7 @@ func TestVPNGuideCommandsWork(t *testing.T) {
 	m.types(r.next("start vpn"))
 	prints(showAddress, output("203.0.113.7"))
 	r.wantNoBlockLeft()
+	wantNoWarningOfDoctor(t, e)
 
 	// The tunnel also fails while its container runs, and a reader forgets an app's dns.
 	wantBlocked(strings.Replace(stopAndProbe, "compose stop vpn", "exec vpn ip link set wg0 down", 1))
