@@ -43,9 +43,12 @@ func TestTwoHostsGuideCommandsWork(t *testing.T) {
 		// At boot, Docker may start before the tunnel.
 		all[0].RebootAfter(t, func() { tunnel.closeLAN(t, 0) })
 		all[0].WaitPlugin(t)
+		wantAdviceToStartVPN(t, all[0])
 		tunnel.up(t, 0)
 		r.awaitsSite()
 		wantNoWarningOfDoctor(t, all...)
+		wantAdviceAfterTailscaleDown(t, all[0])
+		r.awaitsSite()
 		all.End(t)
 	})
 }

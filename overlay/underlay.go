@@ -66,7 +66,8 @@ func (c *Cluster) underlays(ctx context.Context) (list []datapath.Underlay, addr
 		case err != nil:
 			downUnderlays = append(downUnderlays, err)
 		case u.Dead:
-			dead, downUnderlays = append(dead, u), append(downUnderlays, fmt.Errorf("setting UNDERLAY: interface %s has no carrier", u.Link))
+			dead, downUnderlays = append(dead, u), append(downUnderlays, fmt.Errorf("setting UNDERLAY: interface %s has no carrier; "+
+				"check its cable, or start its VPN", u.Link))
 		default:
 			up[name] = u
 		}
@@ -244,7 +245,7 @@ func (c *Cluster) setDownUnderlays(downUnderlays []error) {
 	before := c.downUnderlays
 	c.downUnderlays = nil
 	for _, err := range downUnderlays {
-		t := cluster.Trouble{Peer: "this host", Reason: err.Error(), Remedy: "fix that, or remove it from UNDERLAY", Since: time.Now().UTC()}
+		t := underlayTrouble(err.Error())
 		if i := slices.IndexFunc(before, func(o cluster.Trouble) bool { return o.Reason == t.Reason }); i >= 0 {
 			t.Since = before[i].Since
 		} else {
@@ -255,14 +256,21 @@ func (c *Cluster) setDownUnderlays(downUnderlays []error) {
 }
 
 // setUnderlayWarning records why this host has no underlay, or "" if it has one, and reports whether that changed.
-func (c *Cluster) setUnderlayWarning(reason string) bool {
+func (c *Cluster) setUnderlayWarning(message string) bool {
+	t := underlayTrouble(message)
+	t.NoUnderlay = true
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.underlayWarning.Reason == reason {
-		return false
+	changed := c.underlayWarning.Reason != t.Reason
+	if !changed {
+		t.Since = c.underlayWarning.Since
 	}
-	c.underlayWarning = cluster.Trouble{
-		Peer: "this host", Reason: reason, Remedy: "set UNDERLAY to an interface that other hosts reach, or fix the error", Since: time.Now().UTC(),
-	}
-	return true
+	c.underlayWarning = t
+	return changed
+}
+
+// underlayTrouble turns the message of an underlay's error, which ends with its remedy, into a warning.
+func underlayTrouble(message string) cluster.Trouble {
+	reason, remedy, _ := strings.Cut(message, "; ")
+	return cluster.Trouble{Peer: "this host", Reason: reason, Remedy: remedy, Since: time.Now().UTC()}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -100,7 +101,7 @@ func (p program) checkUnderlayExists(ctx context.Context, value string) error {
 			}
 		}
 	}
-	return usageErrorf("UNDERLAY: this host has no such interface or address; choose one that ip -br addr shows, or start its VPN")
+	return usageErrorf("UNDERLAY: this host has no such interface or address; %s", remedy.StartVPN("choose one that `ip -br addr` shows"))
 }
 
 // flagErrorWithoutValue cuts the value off an error about an argument such as -SECRET=….

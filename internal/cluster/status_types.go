@@ -98,9 +98,25 @@ type Trouble struct {
 	Since  time.Time `json:"since"`
 	// Duplicate marks a warning about two hosts with the same ID.
 	Duplicate bool `json:"twin,omitempty"`
+	// NoUnderlay is set if this host has no underlay, and so reaches no other host.
+	NoUnderlay bool `json:"noUnderlay,omitempty"`
 	// Seed marks a warning about a configured peer.
 	Seed bool `json:"-"`
 }
+
+// MissingUnderlay returns the warning among troubles that this host has no underlay.
+func MissingUnderlay(troubles []Trouble) (Trouble, bool) {
+	for _, t := range troubles {
+		if t.NoUnderlay {
+			return t, true
+		}
+	}
+	return Trouble{}, false
+}
+
+// DuplicateRemedy is what to do if two hosts have one ID. The addresses that a host shares belong to its ID.
+const DuplicateRemedy = "on the copy, remove the networks that were created with --overlay, space= or server=, " +
+	"then weft cluster new-id, then weft set --restart"
 
 // DuplicateTrouble returns the warning about hosts with the same ID. Each of them supersedes the advertisements of the
 // other.
@@ -109,6 +125,6 @@ func DuplicateTrouble(id string, since time.Time, places []string) Trouble {
 	return Trouble{
 		Peer: "hosts " + strings.Join(places, " and "), ID: id, Since: since.UTC(), Duplicate: true,
 		Reason: fmt.Sprintf("they have one ID, %s, as one was copied from the other", id),
-		Remedy: "on one of them: remove its networks with space=, then weft cluster new-id, then weft set --restart",
+		Remedy: DuplicateRemedy,
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/rtnl"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // Underlay returns the underlay that want names: an address of this host, or an interface, whose
@@ -38,8 +39,7 @@ func (k *Kernel) Underlay(ctx context.Context, want string, peers ...netip.Addr)
 	}
 	i := slices.IndexFunc(all, func(l rtnl.Link) bool { return l.Name == want })
 	if i < 0 {
-		return datapath.Underlay{}, fmt.Errorf("setting UNDERLAY=%s: this host has no such interface or address; set it to one of %s",
-			want, underlays(all, addrs))
+		return datapath.Underlay{}, fmt.Errorf("setting UNDERLAY=%s: this host has no such interface or address; %s", want, underlayRemedy(all, addrs))
 	}
 	own := all[i]
 	switch {
@@ -52,8 +52,8 @@ func (k *Kernel) Underlay(ctx context.Context, want string, peers ...netip.Addr)
 	// Sort IPv4 first. The sort is stable, to keep the kernel's order within a family.
 	slices.SortStableFunc(list, func(a, b netip.Prefix) int { return a.Addr().BitLen() - b.Addr().BitLen() })
 	if len(list) == 0 {
-		return datapath.Underlay{}, fmt.Errorf("setting UNDERLAY: interface %s has no address that other hosts could use; set it to one of %s",
-			want, underlays(all, addrs))
+		return datapath.Underlay{}, fmt.Errorf("setting UNDERLAY: interface %s has no address that other hosts could use; %s",
+			want, underlayRemedy(all, addrs))
 	}
 	return datapath.Underlay{Addr: list[0].Addr(), Link: want, MTU: own.MTU, Net: list[0].Masked(), Dead: !own.Running}, nil
 }
@@ -110,8 +110,7 @@ func (k *Kernel) defaultUnderlay(ctx context.Context, all []rtnl.Link) (datapath
 	}
 	best := bestDefaultRoute(routes)
 	if best == nil {
-		return datapath.Underlay{}, fmt.Errorf("underlay: this host has no default route, and none to PEERS; "+
-			"set UNDERLAY to an interface or an address of it, one of %s", underlays(all, addrs))
+		return datapath.Underlay{}, fmt.Errorf("underlay: this host has no default route, and none to PEERS; %s", underlayRemedy(all, addrs))
 	}
 	for _, own := range all {
 		if !slices.ContainsFunc(best.Hops, func(h rtnl.Hop) bool { return h.Link == own.Index }) {
@@ -126,8 +125,8 @@ func (k *Kernel) defaultUnderlay(ctx context.Context, all []rtnl.Link) (datapath
 			}
 		}
 	}
-	return datapath.Underlay{}, fmt.Errorf("underlay: the default route's interface has no address that other hosts could use; "+
-		"set UNDERLAY to one of %s", underlays(all, addrs))
+	return datapath.Underlay{}, fmt.Errorf("underlay: the default route's interface has no address that other hosts could use; %s",
+		underlayRemedy(all, addrs))
 }
 
 // underlayOf returns the interface that has an address.
@@ -151,7 +150,7 @@ func (k *Kernel) underlayOf(ctx context.Context, all []rtnl.Link, a netip.Addr) 
 		return datapath.Underlay{Addr: a, Link: own.Name, MTU: own.MTU, Net: subnet, Dead: !own.Running}, nil
 	}
 	usable, err := k.stableAddresses(ctx)
-	notFound := fmt.Errorf("setting UNDERLAY: this host does not have the address %s; set it to one of %s", a, underlays(all, usable))
+	notFound := fmt.Errorf("setting UNDERLAY: this host does not have the address %s; %s", a, underlayRemedy(all, usable))
 	return datapath.Underlay{}, errors.Join(err, notFound)
 }
 
@@ -160,6 +159,11 @@ func (k *Kernel) underlayOf(ctx context.Context, all []rtnl.Link, a netip.Addr) 
 func (k *Kernel) stableAddresses(ctx context.Context) (map[int][]netip.Prefix, error) {
 	const not = unix.IFA_F_SECONDARY | unix.IFA_F_DEPRECATED | unix.IFA_F_TENTATIVE | unix.IFA_F_DADFAILED
 	return k.links.AddressesWith(ctx, 0, func(a rtnl.Address) bool { return a.Scope == unix.RT_SCOPE_UNIVERSE && a.Flags&not == 0 })
+}
+
+// underlayRemedy says what to do if the underlay is missing.
+func underlayRemedy(all []rtnl.Link, addrs map[int][]netip.Prefix) string {
+	return remedy.StartVPN("set UNDERLAY to one of " + underlays(all, addrs))
 }
 
 // underlays lists the possible underlays for an error message.

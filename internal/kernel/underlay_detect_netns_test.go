@@ -25,7 +25,7 @@ func TestUnderlayFollowsSettingPeersOrDefaultRoute(t *testing.T) {
 		_, err := k.Underlay(t.Context(), want)
 		wantError(t, err, words...)
 	}
-	refuse("", "no default route", "none with an address")
+	refuse("", "no default route", "start the VPN", "none with an address")
 	host.Exec("sh", "-ec", `
 		ip link set lo up
 		for i in 1 2 3 4; do ip link add l$i type veth peer name p$i; ip link set p$i up; ip link set l$i up; done
@@ -80,9 +80,9 @@ func TestUnderlayFollowsSettingPeersOrDefaultRoute(t *testing.T) {
 			t.Errorf("underlay %s without a carrier: %+v, %v", want, got, err)
 		}
 	}
-	refuse("l9", "l9", "no such interface", "l1 (192.0.1.5)", "l3 (2001:db8:3::5)")
-	refuse("l4", "l4", "no address", "l1 (192.0.1.5)")
-	refuse("192.0.2.99", "192.0.2.99", "does not have", "l2 (192.0.2.5)")
+	refuse("l9", "l9", "no such interface", "start the VPN", "l1 (192.0.1.5)", "l3 (2001:db8:3::5)", "encryption")
+	refuse("l4", "l4", "no address", "start the VPN", "l1 (192.0.1.5)", "encryption")
+	refuse("192.0.2.99", "192.0.2.99", "does not have", "start the VPN", "l2 (192.0.2.5)", "encryption")
 	for _, a := range []string{"127.0.0.1", "::1", "0.0.0.0", "239.1.1.1", "fe80::1", "fe80::1%l1"} {
 		refuse(a, a, "reach")
 	}

@@ -279,7 +279,10 @@ func clusterFindings(c overlay.Status) (list []health.Finding) {
 func unreachableFinding(c overlay.Status, p cluster.Peer) health.Finding {
 	f := health.HostUnreachable.Of("host "+p.Name, "since %s", p.Unreachable.UTC().Format(time.RFC3339)).About(p.ID)
 	if !c.Alone.IsZero() {
-		return f.Doing("this host has no token or PEERS any more; return with weft cluster join TOKEN")
+		return f.Doing("this host has no token or PEERS any more; return with a token of another host: weft cluster join TOKEN")
+	}
+	if t, missing := cluster.MissingUnderlay(c.Troubles); missing {
+		return withRemedy(f, t.Remedy)
 	}
 	return f
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/cluster/gossip"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/overlay"
 )
@@ -92,6 +93,9 @@ func refusedBy(peer string, troubles []cluster.Trouble) bool {
 
 // cause says why a peer does not answer, from the plugin's warnings and the result of a TCP connection.
 func cause(peer string, troubles []cluster.Trouble, dialErr error) string {
+	if t, missing := cluster.MissingUnderlay(troubles); missing {
+		return strings.TrimSuffix(t.Reason+"; "+t.Remedy, "; ")
+	}
 	host, _ := splitPeer(peer)
 	open := "on both hosts open " + PortsOf(peer).String()
 	other := slices.IndexFunc(troubles, func(t cluster.Trouble) bool { return t.Peer != peer })
@@ -103,9 +107,9 @@ func cause(peer string, troubles []cluster.Trouble, dialErr error) string {
 	case errors.Is(dialErr, syscall.ECONNREFUSED):
 		return fmt.Sprintf("%s refuses connections; check `weft status` there, and %s", peer, open)
 	case errors.Is(dialErr, syscall.ENETUNREACH):
-		return fmt.Sprintf("this host has no route to %s; choose an interface there with weft set UNDERLAY=NAME, and take a new token", host)
+		return fmt.Sprintf("this host has no route to %s; %s", host, remedy.StartVPN("take a new token after `weft set UNDERLAY=NAME` there"))
 	case dialErr != nil:
-		return fmt.Sprintf("%s does not answer; check that the host runs, and %s", peer, open)
+		return fmt.Sprintf("%s does not answer; check that the host and any VPN to it run, and %s", peer, open)
 	case other >= 0:
 		t := troubles[other]
 		return strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", t.Peer, t.Reason, t.Remedy), "; ")

@@ -32,6 +32,18 @@ func TestParseTokenRefusesPartsWithoutShowingThem(t *testing.T) {
 	}
 }
 
+func TestCauseAdvisesVPNBeforeAnotherUnderlay(t *testing.T) {
+	got := cause("100.64.0.2:7947", nil, syscall.ENETUNREACH)
+	vpn, underlay, _ := strings.Cut(got, "UNDERLAY")
+	if !strings.Contains(vpn, "start the VPN") || !strings.Contains(underlay, "encryption") {
+		t.Errorf("without a route: %s", got)
+	}
+	stopped := cluster.Trouble{Peer: "this host", Reason: "no tailscale0", Remedy: "start the VPN", NoUnderlay: true}
+	if got := cause("100.64.0.2:7947", []cluster.Trouble{stopped}, os.ErrDeadlineExceeded); got != "no tailscale0; start the VPN" {
+		t.Errorf("without the underlay: %s", got)
+	}
+}
+
 func TestCauseSaysWhatToDo(t *testing.T) {
 	for want, dialErr := range map[string]error{
 		"7000, 4793 and 7010": os.ErrDeadlineExceeded,
