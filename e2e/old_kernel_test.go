@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -36,15 +37,15 @@ func TestSwarmOnOldKernelIsToldToUseDNSRR(t *testing.T) {
 	e.InitSwarm(t)
 	e.Must(t, "network", "create", "-d", "weft-swarm:latest", "--attachable", "green")
 	e.Must(t, "service", "create", "-d", "--no-resolve-image", "--name", "hello", "--network", "green", harness.Image)
-	var remedy string
+	var advice string
 	waittest.Until(t, "doctor reports the service", func() bool {
-		remedy = doctorRemedies(t, e)["service-unserved"]
-		return remedy != ""
+		advice = doctorRemedies(t, e)["service-unserved"]
+		return advice != ""
 	})
-	update, _, namesKernel := strings.Cut(remedy, "; or boot Linux 6.1.72")
-	if !namesKernel {
-		t.Fatalf("weft doctor advises: %s", remedy)
+	if !strings.Contains(advice, "; or boot Linux 6.1.72") {
+		t.Fatalf("weft doctor advises: %s", advice)
 	}
+	update := remedy.Commands(advice)[0]
 	e.Must(t, append(strings.Fields(update)[1:], "--detach")...)
 	e.Run(t, "client", "--network", "green")
 	e.Finds(t, "client", "hello")

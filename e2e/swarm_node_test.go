@@ -156,7 +156,8 @@ func (s manualSwarm) upgradeResetsSocket(t *testing.T) {
 	s.worker.Must(t, "plugin", "disable", "-f", "weft-swarm")
 	s.worker.Must(t, "plugin", "upgrade", "--grant-all-permissions", "weft-swarm", s.image)
 	s.worker.Must(t, "plugin", "enable", "weft-swarm")
-	runScript(t, s.worker, awaitDoctorAdvice(t, s.worker, "tasks-unserved", "web: engine.source"))
+	_, grant, _ := strings.Cut(awaitDoctorAdvice(t, s.worker, "tasks-unserved", "web: engine.source"), "controls the host: ")
+	runScript(t, s.worker, grant)
 	awaitBothTasks()
 	if out, _ := runInstalled(s.worker, "doctor"); strings.Contains(out, "engine.source") {
 		t.Errorf("weft doctor, after its own command:\n%s", out)

@@ -32,7 +32,7 @@ func policyConflict(own, p Advertisement, name string) (c Conflict) {
 		c.Remedy = "run `weft logs` there for the reason, and update weft there if it is older than here"
 	default:
 		c.Reason = fmt.Sprintf("host %s has VNI %d with another policy than this host: each applies its own", name, p.VNI)
-		c.Remedy = "run `weft policy set` on one of them, or create the network again with the policy of the other"
+		c.Remedy = "run `weft policy set NETWORK FILE` on one of them, or create the network again with the policy of the other"
 	}
 	return c
 }

@@ -124,7 +124,7 @@ func (t *Table) view(vni uint32) View {
 			v.Conflicts = append(v.Conflicts, Conflict{
 				ID:     id,
 				Reason: fmt.Sprintf("host %s has VNI %d with another %s", h.name, vni, err),
-				Remedy: "create the network again on one of the hosts, with the options that it has on the other",
+				Remedy: mismatchRemedy(own, p),
 			})
 			if !own.joins(p) {
 				continue

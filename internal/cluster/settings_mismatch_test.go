@@ -76,3 +76,17 @@ func TestHostsOfDifferentTenantsGetNoTunnel(t *testing.T) {
 		}
 	}
 }
+
+func TestRemedyForDifferentEncryptionKeepsIt(t *testing.T) {
+	table := tableAt("a", newClock())
+	mine, plain := advertise(0, 1), advertise(1, 1)
+	mine.Cipher.Key[0], plain.Version = 1, 1
+	table.Set(mine)
+	table.Heard("b", "host-1")
+	if _, err := table.Merge(Report{Advertisement: plain}); err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(table.View(1).Conflicts); !strings.Contains(got, "again on the host that does not encrypt it") {
+		t.Errorf("the conflicts are %s", got)
+	}
+}

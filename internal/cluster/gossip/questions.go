@@ -77,8 +77,7 @@ func (g *Gossip) Hosts() (names map[string]string, missing []string, err error) 
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, t := range g.duplicates {
-		err = fmt.Errorf("host %s at %s has this host's ID; "+
-			"on one of the two, remove the networks with space=, then run `weft cluster new-id` and `weft set --restart`", t.name, t.addr)
+		err = fmt.Errorf("host %s at %s has this host's ID; %s", t.name, t.addr, cluster.DuplicateRemedy)
 	}
 	names = map[string]string{}
 	absent := map[string]bool{}

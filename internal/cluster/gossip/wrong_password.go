@@ -12,7 +12,7 @@ const (
 	// samePassword is the remedy for a password mismatch. If SECRET is the same, only `weft secret` can have changed
 	// the password.
 	samePassword = "set the same SECRET on all hosts; " +
-		"if it is the same, run `weft secret add` and `weft secret use` with the new password on the host that missed its change"
+		"if it is the same, pipe the new password into `weft secret add` and `weft secret use` on the host that missed its change"
 )
 
 // IsWrongPassword reports whether a warning is about a host with another password.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/cluster"
 )
 
@@ -21,15 +22,16 @@ func checkGossipPorts(f Facts) (list []health.Finding) {
 					continue
 				}
 				x := health.PortClosed.Of("host "+o.Name, "%v", err)
+				forget := "if it will not return: " + steps.Line("weft", "cluster", "forget", o.Name)
 				switch {
 				case err == nil && slices.ContainsFunc(p.Cluster.Troubles, func(t cluster.Trouble) bool { return t.ID == o.ID }):
 					continue // the peer runs, and the plugin already reports the cause: a different password
 				case err == nil:
 					x = health.PortClosed.Of("host "+o.Name, "%s accepts TCP, so UDP is blocked", at).Doing("open UDP %d on both hosts", at.Port())
 				case errors.Is(err, syscall.ECONNREFUSED):
-					x = x.Doing("start the plugin there: docker plugin enable %s", f.pluginName(p))
+					x = x.Doing("start the plugin there: docker plugin enable %s; %s", f.pluginName(p), forget)
 				default:
-					x = x.Doing("check that the host is running, and open TCP and UDP %d on both hosts", at.Port())
+					x = x.Doing("check that the host is running, and open TCP and UDP %d on both hosts; %s", at.Port(), forget)
 				}
 				list = append(list, x.About(o.ID))
 			}
@@ -105,7 +107,8 @@ func peerAddrs(h hoststatus.Host) (list []netip.Addr) {
 
 // unreachableGossipAddrs returns the gossip addresses of unreachable hosts, or nil if this host does not gossip.
 func (p Plugin) unreachableGossipAddrs() (list []netip.AddrPort) {
-	if p.Settings == nil || p.Settings["STORE"] != "" || !p.Cluster.Alone.IsZero() {
+	_, noUnderlay := cluster.MissingUnderlay(p.Cluster.Troubles)
+	if p.Settings == nil || p.Settings["STORE"] != "" || !p.Cluster.Alone.IsZero() || noUnderlay {
 		return nil
 	}
 	port := uint64(7947)

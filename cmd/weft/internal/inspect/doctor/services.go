@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
@@ -31,7 +32,7 @@ func checkServices(f Facts) (list []health.Finding) {
 		for _, n := range p.Networks {
 			for _, s := range f.Services[n.ID] {
 				if s.Addr.IsValid() && len(s.Tasks) > 0 && !slices.Contains(n.Services, s.Addr) {
-					list = append(list, f.unservedService(s))
+					list = append(list, f.unservedService(p, s))
 				}
 			}
 		}
@@ -40,16 +41,23 @@ func checkServices(f Facts) (list []health.Finding) {
 }
 
 // unservedService returns the finding for a service. If the kernel is the cause, Docker's socket would not help.
-func (f Facts) unservedService(s engine.Service) health.Finding {
+func (f Facts) unservedService(p Plugin, s engine.Service) health.Finding {
 	finding := health.ServiceUnserved.Of("service "+s.Name, "its address is %s", s.Addr)
-	dnsrr := "docker service update --endpoint-mode dnsrr " + s.Name
+	finding.Do = useDNSRR(s.Name)
+	_, managed := DriverOf(p, f.Drivers)
 	switch {
 	case slices.Contains(f.Host.Lacks, hostinfo.PacketWrites):
 		finding.Detail += ", which this kernel cannot serve in a user namespace"
-		finding.Do = dnsrr
 	case slices.Contains(f.Host.TooOldFor, hostinfo.ServiceAddresses):
 		finding.Detail += ", for which kernel " + f.Host.Kernel + " is too old"
-		finding.Do = dnsrr + "; or boot Linux " + hostinfo.ServiceAddresses.Linux + " or later"
+		finding.Do += "; or boot Linux " + hostinfo.ServiceAddresses.Linux + " or later"
+	case managed: // Only a managed plugin can get the socket.
+		finding.Do += "; or, on each node, " + f.grantSwarmSocket(p)
 	}
 	return finding
+}
+
+// useDNSRR returns the advice after which services need no address.
+func useDNSRR(services ...string) string {
+	return health.UseDNSRR + strings.Join(services, " && "+health.UseDNSRR) + health.DNSRRCaution
 }

@@ -34,7 +34,7 @@ func TestUnservedServiceNamesKernelInsteadOfSocket(t *testing.T) {
 		"kernel 5.15.0 is too old": {Kernel: "5.15.0", TooOldFor: []hostinfo.Requirement{hostinfo.ServiceAddresses}},
 		"user namespace":           {Lacks: []hostinfo.Feature{hostinfo.PacketWrites}},
 	} {
-		got := Facts{Host: host}.unservedService(engine.Service{Name: "web"}).String()
+		got := Facts{Host: host}.unservedService(Plugin{}, engine.Service{Name: "web"}).String()
 		if !strings.Contains(got, cause) || !strings.Contains(got, "dnsrr web") || strings.Contains(got, "socket") {
 			t.Errorf("%s: %s", cause, got)
 		}

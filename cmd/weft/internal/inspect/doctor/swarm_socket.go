@@ -1,11 +1,13 @@
 package doctor
 
 import (
+	"cmp"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -21,16 +23,24 @@ func checkSwarmSocket(f Facts) (list []health.Finding) {
 		name := f.pluginName(p)
 		const cause = "engine.source is not set, as after docker plugin upgrade"
 		finding := health.SocketMissing.Of("plugin "+name, cause)
+		safer := "create services with --endpoint-mode dnsrr"
 		if services := f.localServices(p); len(services) > 0 {
 			finding = health.TasksUnserved.Of("plugin "+name, "%s: %s", strings.Join(services, ", "), cause)
+			safer = useDNSRR(services...)
 		}
 		if len(f.SwarmTasks) > 0 { // Only a manager lists tasks.
 			finding.Follows += "; connection draining needs the socket on a manager, or updates lose requests on all nodes"
 		}
-		finding.Follows += "; with the socket, whoever controls the plugin controls the host"
-		list = append(list, finding.Doing("weft set engine.source=%s --plugin %s", f.Client.Socket, name))
+		list = append(list, finding.Doing("%s; or %s", safer, f.grantSwarmSocket(p)))
 	}
 	return list
+}
+
+// grantSwarmSocket returns the advice to give a swarm's plugin Docker's socket. Unlike weft install, weft set needs no
+// bundle, and accepts a plugin of any name.
+func (f Facts) grantSwarmSocket(p Plugin) string {
+	socket := cmp.Or(f.Client.Socket, f.defaultSocket())
+	return health.SocketRisk + steps.Line("weft", "set", "engine.source="+socket, "--plugin", f.pluginName(p))
 }
 
 // localServices returns the names of the services that have a virtual address and a task on this node.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/internal/engine"
@@ -83,7 +84,9 @@ func checkRefusedTasks(f Facts) (list []health.Finding) {
 	for _, t := range ended {
 		failed := f.causedByWeft(t.Status.Err) || t.Status.Err != "" && retried[replicaOf(t)]
 		if !judged[replicaOf(t)] && !reported[t.Service] && f.taskUsesWeft(t) && failed {
-			list = append(list, health.TasksRefused.Of("service "+t.Service, "%s", t.Status.Err))
+			finding := health.TasksRefused.Of("service "+t.Service, "%s", t.Status.Err)
+			finding.Do = strings.Replace(finding.Do, "SERVICE", t.Service, 1)
+			list = append(list, finding)
 			reported[t.Service] = true
 		}
 		judged[replicaOf(t)] = true

@@ -112,9 +112,9 @@ func TestTasksAreReportedWhileTheyAreDown(t *testing.T) {
 func TestAdviceForStoppedPeerNamesSwarmPlugin(t *testing.T) {
 	f := swarmNodeFacts()
 	peer := netip.MustParseAddrPort("192.0.2.2:7948")
-	f.Plugins[0].Cluster.Peers = []cluster.Peer{{VTEP: peer.Addr()}}
+	f.Plugins[0].Cluster.Peers = []cluster.Peer{{Name: "node2", VTEP: peer.Addr()}}
 	f.Plugins[0].GossipPorts = map[netip.AddrPort]error{peer: syscall.ECONNREFUSED}
-	if got := checkGossipPorts(f); len(got) != 1 || !strings.HasSuffix(got[0].Do, "docker plugin enable weft-swarm") {
+	if got := checkGossipPorts(f); len(got) != 1 || !strings.Contains(got[0].Do, "docker plugin enable weft-swarm;") {
 		t.Errorf("%v, want advice to enable weft-swarm", got)
 	}
 }

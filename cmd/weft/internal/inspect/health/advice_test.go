@@ -8,7 +8,7 @@ import (
 func TestAdviceNamesCommands(t *testing.T) {
 	for code, want := range map[Code]string{
 		NamesUnserved:   "weft install --docker-socket",
-		ServiceUnserved: "weft install --docker-socket",
+		ServiceUnserved: "weft set engine.source=",
 		VersionDiffers:  "weft install",
 		MetricsUnserved: "weft set METRICS=",
 		HostIDDuplicate: "weft set --restart",

@@ -1,5 +1,7 @@
 package health
 
+import "github.com/weftnet/weft/internal/cluster"
+
 // These findings are about clusters, swarms and address servers.
 const (
 	RoutedPolicy       Code = "routed-policy"
@@ -31,11 +33,25 @@ const (
 // retryAllocation makes a swarm's leader repeat its failed allocations, as it does whenever something is released.
 const retryAllocation = "docker network create -d overlay weft-retry && docker network rm weft-retry"
 
+// connectHosts is the advice that makes a cluster of hosts.
+const connectHosts = "connect the hosts; on another one: weft cluster token; here: weft cluster join TOKEN"
+
+// UseDNSRR is the beginning of the command with which a service needs no address, and DNSRRCaution follows it.
+const (
+	UseDNSRR     = "docker service update --endpoint-mode dnsrr "
+	DNSRRCaution = " (on a manager; it restarts the tasks, and excludes ingress ports)"
+)
+
+// SocketRisk leads to the command that gives a plugin Docker's socket.
+const SocketRisk = "give the plugin Docker's socket, so that whoever controls the plugin controls the host: "
+
+const grantSwarmSocket = SocketRisk + "weft set engine.source=/var/run/docker.sock --plugin weft-swarm"
+
 var clusterKinds = map[Code]Kind{
 	RoutedPolicy: {
 		Severity: Note, Title: "in mode routed without a cluster, groups apply on one host only",
 		Follows: "the policy treats containers of other hosts as outside addresses",
-		Do:      "connect the hosts with `weft cluster token` and `weft cluster join`, or name addresses or subnets in the rules",
+		Do:      "name addresses or subnets in the rules, or " + connectHosts,
 	},
 	ServerTrouble: {
 		Severity: Warning, Title: "an address server fails or refuses",
@@ -46,12 +62,12 @@ var clusterKinds = map[Code]Kind{
 	AddressOrphan: {
 		Severity: Warning, Title: "an address server and this host disagree about an address",
 		Follows: "nobody can use the address, or another host may get it too",
-		Do:      "stop the container that has it, if any; then weft address release --stranded",
+		Do:      "stop the container that has it, if any; then free all addresses that no container has: weft address release --stranded",
 	},
 	HostUnreachable: {
 		Severity: Warning, Title: "a host of the cluster is unreachable", Cuts: true, From: []Code{EtcdUnavailable, HostRefused, PortClosed},
 		Follows: "its containers cannot be reached from this host",
-		Do:      "start the host and weft there, or open the port for messages between hosts, 7947 by default and 7948 in a swarm, TCP and UDP, on both hosts",
+		Do:      "start the host, weft there, and any VPN between the hosts; or open the port for messages between hosts, 7947 by default and 7948 in a swarm, TCP and UDP, on both hosts",
 	},
 	HostRefused: {
 		Severity: Warning, Title: "a host has not fully joined the cluster", Cuts: true, From: []Code{PortClosed},
@@ -61,7 +77,7 @@ var clusterKinds = map[Code]Kind{
 	HostIDDuplicate: {
 		Severity: Error, Title: "two hosts have one ID", Cuts: true,
 		Follows: "the two hosts undo each other's changes",
-		Do:      "see `weft status peers`; on the copy: remove its networks with space=, then weft cluster new-id, then weft set --restart",
+		Do:      cluster.DuplicateRemedy,
 	},
 	EtcdUnavailable: {
 		Severity: Error, Title: "this host cannot tell which other hosts are reachable",
@@ -86,7 +102,7 @@ var clusterKinds = map[Code]Kind{
 	HostAlone: {
 		Severity: Warning, Title: "this host has overlay networks, and knows no other host",
 		Follows: "their containers reach only those on this host",
-		Do:      "connect the hosts with `weft cluster token` and `weft cluster join`: docs/clusters.md",
+		Do:      connectHosts + "; see docs/clusters.md",
 	},
 	AccidentalAnycast: {
 		Severity: Warning, Title: "other hosts of a routed network may assign the same addresses",
@@ -102,7 +118,7 @@ var clusterKinds = map[Code]Kind{
 	ServiceUnserved: {
 		Severity: Error, Title: "nobody serves a service's address", Cuts: true, From: []Code{PluginDown},
 		Follows: "connections to the service's name time out",
-		Do:      "weft install --docker-socket --swarm on each node: docs/swarm.md; or docker service update --endpoint-mode dnsrr SERVICE",
+		Do:      UseDNSRR + "SERVICE" + DNSRRCaution + "; or, on each node, " + grantSwarmSocket,
 	},
 	NetworkRefused: {
 		Severity: Error, Title: "weft has refused a network of the swarm",
@@ -122,17 +138,17 @@ var clusterKinds = map[Code]Kind{
 	TasksRefused: {
 		Severity: Warning, Title: "a service's tasks fail",
 		Follows: "the service has fewer tasks than it should",
-		Do:      "fix the cause in the error; docker service ps --no-trunc SERVICE shows the node",
+		Do:      "fix the cause in the error; to see the node: docker service ps --no-trunc SERVICE",
 	},
 	TasksUnserved: {
 		Severity: Error, Title: "a service's address does not lead to this node's tasks", Cuts: true,
 		Follows: "they get no connections to the service's name",
-		Do:      "weft install --docker-socket --swarm",
+		Do:      UseDNSRR + "SERVICE" + DNSRRCaution + "; or " + grantSwarmSocket,
 	},
 	SocketMissing: {
 		Severity: Note, Title: "the swarm's plugin lacks Docker's socket",
 		Follows: "services need --endpoint-mode dnsrr, or their tasks on this node get no connections to their name",
-		Do:      "weft install --docker-socket --swarm",
+		Do:      "create services with --endpoint-mode dnsrr; or " + grantSwarmSocket,
 	},
 	PortClosed: {
 		Severity: Warning, Title: "a host is unreachable: it does not answer at the port for messages between hosts",
@@ -147,7 +163,7 @@ var clusterKinds = map[Code]Kind{
 	SpareKeys: {
 		Severity: Warning, Title: "this host accepts more than one password of the cluster",
 		Follows: "whoever has an old password or token can still join",
-		Do:      "finish `weft secret use` on all hosts, then run `weft secret prune` on each",
+		Do:      "once all hosts send with the new password (docs/clusters.md), revoke all other passwords and tokens on each: weft secret prune",
 	},
 	ClockFree: {
 		Severity: Note, Title: "this host's clock is not synchronized",
