@@ -72,12 +72,12 @@ func TestGettingStartedCommandsWork(t *testing.T) {
 	readme.runsReadmeProject()
 	readme.connectsReadmeHosts()
 	readme.wantNoBlockLeft()
-	wantNoWarningOfDoctor(t, r.one, r.two)
+	wantOnlyAnnouncedWarning(t, "../README.md", r.one, r.two)
 
 	r.startsProject()
 	r.types("weft migrate", r.one)
 	r.wantProjectOn(harness.Driver)
-	wantNoWarningOfDoctor(t, r.one, r.two)
+	wantOnlyAnnouncedWarning(t, "../docs/getting-started.md", r.one, r.two)
 	r.types("--undo", r.one)
 	r.wantProjectOn("bridge")
 
@@ -206,7 +206,7 @@ func (r *pageReader) runsReadmeProject() {
 		_, err := r.one.Docker("exec", "app", "wget", "-qO-", "http://cache")
 		return err
 	})
-	wantNoWarningOfDoctor(t, r.one)
+	wantOnlyAnnouncedWarning(t, "../README.md", r.one)
 	runScript(t, r.one, "cd first; docker compose down -t 0")
 }
 

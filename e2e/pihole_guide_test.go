@@ -85,7 +85,7 @@ func TestPiholeGuideCommandsWork(t *testing.T) {
 	lookup := strings.Fields("busybox " + toTestLAN(r.next("nslookup")))
 	r.wantNoBlockLeft()
 	wantPiholeAnswers(t, e, lookup)
-	wantNoWarningOfDoctor(t, e)
+	wantOnlyAnnouncedWarning(t, piholeGuide, e)
 
 	err := e.TryRun("router", "--network", "lan", "--ip", harness.Client4)
 	r.wantText(fmt.Sprint(err), "is the gateway")
