@@ -346,7 +346,7 @@ var instanceFlagCases = []remedyCase{
 			func(u *siteUser) { u.e.Instance(u.t, "second", "INSTANCE=second") },
 			shell("network back; start db --network back")),
 		fault:   shell("docker rename db store"),
-		types:   []string{"weft address rename --instance local db store"},
+		types:   []string{"weft address rename db store --instance "},
 		stopped: []string{"db"},
 	},
 }

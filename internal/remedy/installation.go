@@ -41,7 +41,7 @@ const argument = `'[^']*'|--plugin \S*\w|--[a-z-]+|[\w.]+=(?:'[^']*'|[^\s,;:.)` 
 
 // managingCommand matches a command that works only for a managed plugin. Its groups are the fields of a mention.
 var managingCommand = regexp.MustCompile(`(\b(?:run|type):? )?(` + "`" + `?(?:sudo )?)` +
-	`(weft set\b|(?:weft-plugin/)?weft install\b|docker plugin enable [\w./:-]*\w)((?: (?:` + argument + `))*)(` + "`" + `?)( from the \w+ bundle)?`)
+	`(weft set\b|weft cluster join TOKEN|(?:weft-plugin/)?weft install\b|docker plugin enable [\w./:-]*\w)((?: (?:` + argument + `))*)(` + "`" + `?)( from the \w+ bundle)?`)
 
 // mention is a command in a sentence.
 type mention struct {
@@ -89,6 +89,8 @@ func (m mention) forService() string {
 		m.command, m.args = restartService, ""
 	case strings.Contains(m.args, " --docker-socket") || strings.Contains(m.args, " engine.source="):
 		return m.saying("use ", "the managed plugin (the service cannot get Docker's socket)")
+	case m.command == "weft cluster join TOKEN":
+		return "add the token's line to /etc/default/weft (then " + restartService + ")"
 	case m.command == "weft set":
 		return m.saying("set ", strings.TrimSpace(m.args+" in /etc/default/weft (then "+restartService+")"))
 	case m.source != "":
@@ -111,19 +113,22 @@ func (m mention) saying(verb, words string) string {
 var needsInstance = regexp.MustCompile(`^(?:sudo )?weft (?:address|drain|expose|identity|logs|policy|publish|secret|test|unpublish|` +
 	`cluster (?:forget|leave|new-id|ps|token)|network (?:antispoof|follow-router|forget|restore))\b`)
 
+// simpleCommand matches each of the commands that && or a pipe joins.
+var simpleCommand = regexp.MustCompile(`(?:'[^']*'|[^ &|'])(?:'[^']*'|[^ &|']| +[^ &|']| +'[^']*')*`)
+
 // withInstance adds --instance to the commands that need it.
 func (in Installation) withInstance(text string) string {
 	if in.Instance == "" {
 		return text
 	}
 	for _, span := range slices.Backward(CommandSpans(text)) {
-		commands := strings.Split(text[span.Start:span.End], " && ")
-		for i, command := range commands {
-			if needsInstance.MatchString(command) && !strings.Contains(command, " --instance ") {
-				commands[i] += " --instance " + in.Instance
+		commands := simpleCommand.ReplaceAllStringFunc(text[span.Start:span.End], func(command string) string {
+			if !needsInstance.MatchString(command) || strings.Contains(command, " --instance ") {
+				return command
 			}
-		}
-		text = text[:span.Start] + strings.Join(commands, " && ") + text[span.End:]
+			return command + " --instance " + in.Instance
+		})
+		text = text[:span.Start] + commands + text[span.End:]
 	}
 	return text
 }

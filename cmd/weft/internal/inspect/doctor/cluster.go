@@ -22,14 +22,14 @@ func checkGossipPorts(f Facts) (list []health.Finding) {
 					continue
 				}
 				x := health.PortClosed.Of("host "+o.Name, "%v", err)
-				forget := f.adviceFor(p, "if it will not return: "+steps.Line("weft", "cluster", "forget", o.Name))
+				forget := "if it will not return: " + steps.Line("weft", "cluster", "forget", o.Name)
 				switch {
 				case err == nil && slices.ContainsFunc(p.Cluster.Troubles, func(t cluster.Trouble) bool { return t.ID == o.ID }):
 					continue // the peer runs, and the plugin already reports the cause: a different password
 				case err == nil:
 					x = health.PortClosed.Of("host "+o.Name, "%s accepts TCP, so UDP is blocked", at).Doing("open UDP %d on both hosts", at.Port())
 				case errors.Is(err, syscall.ECONNREFUSED):
-					x = x.Doing("start the plugin there: %s; %s", f.adviceFor(p, "docker plugin enable "+f.pluginName(p)), forget)
+					x = x.Doing("start the plugin there: docker plugin enable %s; %s", f.pluginName(p), forget)
 				default:
 					x = x.Doing("check that the host is running, and open TCP and UDP %d on both hosts; %s", at.Port(), forget)
 				}
@@ -68,9 +68,7 @@ func checkClock(f Facts) []health.Finding {
 func checkSpareKeys(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		if p.Cluster.SpareKeys > 0 {
-			finding := health.SpareKeys.Of("", "%d besides the one that it sends with", p.Cluster.SpareKeys)
-			finding.Do = f.adviceFor(p, finding.Do)
-			list = append(list, finding)
+			list = append(list, health.SpareKeys.Of("", "%d besides the one that it sends with", p.Cluster.SpareKeys))
 		}
 	}
 	return list

@@ -1,14 +1,11 @@
 package doctor
 
 import (
-	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
-	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -39,16 +36,4 @@ func (f Facts) missingGroupAdvice(name, advice string) string {
 		return advice
 	}
 	return advice + "; once its Compose file has that option, " + f.recreateAdvice(p, isAffected)
-}
-
-// instanceCommand matches the beginning of the commands in findings about containers that address a single plugin.
-var instanceCommand = regexp.MustCompile(`\bweft (?:publish|unpublish|address (?:pin|release|rename)|policy set|network antispoof) `)
-
-// forInstance adds --instance to such commands if the host has several plugins, because they fail without it.
-func (f Facts) forInstance(p Plugin, advice string) string {
-	if len(f.Plugins) < 2 {
-		return advice
-	}
-	flag := "--instance " + cmp.Or(p.Instance, datapath.DefaultInstance) + " "
-	return instanceCommand.ReplaceAllStringFunc(advice, func(command string) string { return command + flag })
 }

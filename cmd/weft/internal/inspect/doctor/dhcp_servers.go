@@ -111,7 +111,7 @@ func checkDHCPServers(f Facts) (list []health.Finding) {
 		for link, servers := range p.Servers {
 			switch len(servers) {
 			case 0:
-				list = append(list, f.silentServerFinding(p, link))
+				list = append(list, silentServerFinding(p, link))
 			case 1:
 			default:
 				var addresses []string
@@ -127,7 +127,7 @@ func checkDHCPServers(f Facts) (list []health.Finding) {
 
 // silentServerFinding reports that no DHCP server answers on a link. It names the idle leases there, because a server
 // without a free address is silent too.
-func (f Facts) silentServerFinding(p Plugin, link string) health.Finding {
+func silentServerFinding(p Plugin, link string) health.Finding {
 	const mostNames = 20
 	finding := health.DHCPUnavailable.Of("interface "+link, "")
 	var names []string
@@ -143,6 +143,6 @@ func (f Facts) silentServerFinding(p Plugin, link string) health.Finding {
 	if len(names) > mostNames {
 		finding.Detail += fmt.Sprintf(" and %d more", len(names)-mostNames)
 	}
-	return finding.Doing("%s; if it is full, give up the addresses that removed containers would get back: weft address release --removed%s",
-		finding.Do, f.socketFlag(p))
+	return finding.Doing("%s; if it is full, give up the addresses that removed containers would get back: weft address release --removed",
+		finding.Do)
 }

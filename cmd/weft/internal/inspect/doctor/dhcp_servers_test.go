@@ -27,7 +27,7 @@ func TestSilentServerFindingNamesIdleLeasesOfItsLink(t *testing.T) {
 	var p Plugin
 	a := netip.MustParseAddr("192.168.1.53")
 	p.IdleLeases = []report.IdleLease{{Name: "job-1", Address: a, Link: "eth0"}, {Name: "cam", Address: a, Link: "eth1"}}
-	got := Facts{}.silentServerFinding(p, "eth0")
+	got := silentServerFinding(p, "eth0")
 	if !strings.HasSuffix(got.Detail, ": job-1") || !strings.Contains(got.Do, "weft address release --removed") {
 		t.Errorf("%+v", got)
 	}

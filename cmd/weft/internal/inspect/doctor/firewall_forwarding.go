@@ -88,7 +88,8 @@ func checkFirewalls(f Facts) (list []health.Finding) {
 		}
 		x := health.FirewallCloses.Of("table "+c.Table, "chain %s", c.Name)
 		if strings.HasSuffix(c.Table, " firewalld") {
-			x = x.Doing("%s", f.firewalldRemedy())
+			x = x.Doing("to put weft's interfaces into the zone trusted, which also opens this host's services to containers, " +
+				"type weft install; see docs/firewall.md, firewalld")
 		} else {
 			x = x.Doing("give the networks whose ports this firewall should guard the option host_firewall=true; "+
 				"then accept weft's mark, which opens the published ports of all others: "+
@@ -101,15 +102,6 @@ func checkFirewalls(f Facts) (list []health.Finding) {
 		list = append(list, health.FirewallFlushes.Of(path, "it has flush ruleset"))
 	}
 	return list
-}
-
-// firewalldRemedy says how weft's interfaces get into a zone.
-func (f Facts) firewalldRemedy() string {
-	const advice = "put weft's interfaces into the zone trusted, which also opens this host's services to containers: "
-	if install, ok := f.reinstallCommand(); ok {
-		return advice + install
-	}
-	return advice + "docs/firewall.md, firewalld"
 }
 
 // checkForwarding checks that the forwarding sysctls are on for the IP families that networks need.

@@ -42,7 +42,7 @@ func (f Facts) installationsOf(list []health.Finding, check func(Facts) []health
 		alone.Plugins = []Plugin{p}
 		for _, own := range check(alone) {
 			for i, x := range list {
-				if !assigned[i] && x.String() == own.String() {
+				if !assigned[i] && x.Code == own.Code && x.Subject == own.Subject && x.Detail == own.Detail {
 					installations[i], assigned[i] = p.Installation, true
 					break
 				}

@@ -9,12 +9,9 @@ import (
 
 // checkIPv6Guard checks that IPv6 forwarding has weft's guard exactly while the sysctls say that it is weft's.
 func checkIPv6Guard(f Facts) []health.Finding {
-	guard := slices.IndexFunc(f.Plugins, func(p Plugin) bool { return slices.Contains(p.Guard, "ipv6") })
-	guarded := guard >= 0
+	guarded := slices.ContainsFunc(f.Plugins, func(p Plugin) bool { return slices.Contains(p.Guard, "ipv6") })
 	if guarded && f.Host.Forward6ForAll {
-		finding := health.ForwardingGuarded.Of("IPv6", "net.ipv6.conf.all.forwarding is 1, which weft or a router may have set")
-		finding.Do += "; on a router, let it forward for everybody: " + f.setCommand(f.Plugins[guard], "FORWARD_GUARD=off")
-		return []health.Finding{finding}
+		return []health.Finding{health.ForwardingGuarded.Of("IPv6", "net.ipv6.conf.all.forwarding is 1, which weft or a router may have set")}
 	}
 	// A stopped plugin reports no guard, but leaves it in its table.
 	hasFirewall := slices.ContainsFunc(f.Host.Tables, func(table string) bool {

@@ -31,9 +31,9 @@ func checkNetworkManagers(f Facts) (list []health.Finding) {
 		switch {
 		case m.NeedsExclusion():
 			links := cmp.Or(clipList(f.linksManagedBy(m)), "those of new networks")
-			list = append(list, health.LinksManaged.Of(m.Name, "its configuration covers %s", links).Doing("%s", f.exclusionRemedy(m)))
+			list = append(list, health.LinksManaged.Of(m.Name, "its configuration covers %s", links).Doing("%s", exclusionRemedy(m)))
 		case m.Stale:
-			list = append(list, health.LinksManaged.Of(m.Name, "it started before %s was changed", m.File).Doing("%s", f.exclusionRemedy(m)))
+			list = append(list, health.LinksManaged.Of(m.Name, "it started before %s was changed", m.File).Doing("%s", exclusionRemedy(m)))
 		}
 	}
 	return list
@@ -48,14 +48,11 @@ func (f Facts) linksManagedBy(m netmanager.Manager) (names []string) {
 	return names
 }
 
-func (f Facts) exclusionRemedy(m netmanager.Manager) string {
-	if !m.NeedsExclusion() {
-		return "type " + m.Restart + ", which takes the host's links down for a moment"
+func exclusionRemedy(m netmanager.Manager) string {
+	if m.NeedsExclusion() {
+		return "type weft install; or " + m.ByHand
 	}
-	if install, ok := f.reinstallCommand(); ok {
-		return "type " + install + "; or " + m.ByHand
-	}
-	return m.ByHand
+	return "type " + m.Restart + ", which takes the host's links down for a moment"
 }
 
 // checkForeignAddresses finds other programs' addresses and routes on weft's links.
@@ -86,7 +83,7 @@ func (f Facts) foreignAddressFinding(l link) health.Finding {
 		switch {
 		case !m.Running:
 		case target.NamedByWeft() && (m.Stale || m.NeedsExclusion() && m.Manages(target)):
-			return addedBy(m.Name).Doing("%s", f.exclusionRemedy(m))
+			return addedBy(m.Name).Doing("%s", exclusionRemedy(m))
 		case m.Manages(target):
 			return addedBy(m.Name).Doing("unless you want that, exclude %s in %s and restart %s", l.Name, m.File, m.Name)
 		default:

@@ -62,7 +62,7 @@ func checkNewRouters(f Facts) (list []health.Finding) {
 			}
 			slices.Sort(containers)
 			finding := health.RouterChanged.Of(subject, "it has %s, and the router is %s", found.Present, found.New).About(id)
-			finding.Do = "weft network follow-router " + name + " on" + f.socketFlag(p)
+			finding.Do = "weft network follow-router " + name + " on"
 			if len(containers) > 0 {
 				finding.Do += " && docker restart CONTAINER"
 				finding = finding.RestartingBy(f.restartAdvice(containers...))

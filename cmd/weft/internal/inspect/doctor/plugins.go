@@ -31,16 +31,13 @@ func checkPlugins(f Facts) (list []health.Finding) {
 				if name := cmp.Or(f.container(x.ID), f.containerAt(x.ID), x.Container); name != "" && f.Engine != nil {
 					x = x.RestartingBy(f.restartAdvice(name))
 				}
-				if x.Code == health.IdentityChanged {
-					x.Do = strings.ReplaceAll(x.Do, "weft identity", "weft identity"+f.socketFlag(p))
-				}
 				if x.Code == health.PluginFailed && p.DamagedFile() != "" {
 					x = adviseOnDamagedStore(x, p)
 				}
 				if name := f.containerAt(x.ID); name != "" && (x.Code == health.LeaseRefused || x.Code == health.LeaseTrouble) {
 					x.Subject = "address " + x.ID + " of " + name
 				}
-				x.Do = f.forInstance(p, f.containerAdvice(p, x))
+				x.Do = f.containerAdvice(p, x)
 				list = append(list, x)
 			}
 			continue

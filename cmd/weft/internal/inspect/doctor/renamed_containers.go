@@ -39,8 +39,7 @@ func checkRenamedContainers(f Facts) (list []health.Finding) {
 				continue
 			}
 			finding := health.ContainerRenamed.Of("container "+c.Name, "its addresses or ports are kept for %s", names[0]).About(c.ID)
-			finding.Do = f.forInstance(p, "weft address rename "+names[0]+" "+c.Name)
-			list = append(list, finding)
+			list = append(list, finding.Doing("weft address rename %s %s", names[0], c.Name))
 		}
 	}
 	return list

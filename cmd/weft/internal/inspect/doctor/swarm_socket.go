@@ -40,7 +40,7 @@ func checkSwarmSocket(f Facts) (list []health.Finding) {
 // bundle, and accepts a plugin of any name.
 func (f Facts) grantSwarmSocket(p Plugin) string {
 	socket := cmp.Or(f.Client.Socket, f.defaultSocket())
-	return health.SocketRisk + steps.Line("weft", "set", "engine.source="+socket, "--plugin", f.pluginName(p))
+	return health.GrantSocket + steps.Line("weft", "set", "engine.source="+socket, "--plugin", f.pluginName(p))
 }
 
 // localServices returns the names of the services that have a virtual address and a task on this node.

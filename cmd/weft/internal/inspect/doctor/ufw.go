@@ -89,7 +89,7 @@ func (f Facts) ufwFinding(p Plugin, n status.Network, rules policy.Policy, bypas
 	}
 	x.Compose = compose.PolicyOptions(closed)
 	lines := strings.ReplaceAll(strings.TrimSpace(closed.String()), "\n", "' '")
-	return x.Doing(`printf '%%s\n' '%s' | weft policy%s set %s -`, lines, f.socketFlag(p), terminal.Short(n.ID))
+	return x.Doing(`printf '%%s\n' '%s' | weft policy set %s -`, lines, terminal.Short(n.ID))
 }
 
 // publishedPort is one port of the host that leads to a container.

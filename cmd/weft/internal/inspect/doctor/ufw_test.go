@@ -39,7 +39,6 @@ func TestPublishedPortsThatBypassUFWAreReported(t *testing.T) {
 		{deny, "can have no policy", func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"egress": "group:vpn"} }},
 		{deny, "update aaaaaaaaaaaa -o host_firewall=true", func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"fastpath": "true"} }},
 		{deny, "on all hosts", func(f *Facts) { f.Plugins[0].Networks[0].Mode = "overlay" }},
-		{deny, "policy --socket /run/a set", func(f *Facts) { f.Plugins = append(f.Plugins, Plugin{}) }},
 		{deny, "", func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"policy": "open"} }}, // the policy's text is unknown
 	} {
 		f := Facts{Plugins: []Plugin{{Socket: "/run/a"}}}

@@ -79,19 +79,18 @@ func (f *Facts) ReadUnpinned(ctx context.Context) (err error) {
 
 // checkUnpinnedAddresses returns one finding for all containers, because one command pins them all.
 func checkUnpinnedAddresses(f Facts) []health.Finding {
-	if len(f.Unpinned) == 0 {
+	if !slices.ContainsFunc(f.Plugins, f.hasUnpinned) {
 		return nil
 	}
 	finding := health.AddressUnpinned.Of("", "%s", strings.Join(f.Unpinned, ", "))
-	finding = finding.Doing("weft address pin %s", strings.Join(f.Unpinned, " "))
-	if at := slices.IndexFunc(f.Plugins, f.hasUnpinned); at >= 0 {
-		finding.Do = f.forInstance(f.Plugins[at], finding.Do)
-	}
-	return []health.Finding{finding}
+	return []health.Finding{finding.Doing("weft address pin %s", strings.Join(f.Unpinned, " "))}
 }
 
 // hasUnpinned reports whether a container that can lose its address is on a LAN network of a plugin.
 func (f Facts) hasUnpinned(p Plugin) bool {
+	if len(f.Unpinned) == 0 {
+		return false
+	}
 	lans := PinnableLANs(f.Engine, p.Networks)
 	return slices.ContainsFunc(f.Engine.Containers, func(c engine.Container) bool {
 		return slices.Contains(f.Unpinned, c.Name) && slices.ContainsFunc(c.Endpoints, func(e engine.Endpoint) bool { return lans[e.Network] })

@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -12,7 +11,6 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
-	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -87,7 +85,6 @@ func newCollector(src Sources, q Question) *collector {
 	c.lookedUp = q.resolved.IsValid()
 	c.timeouts = src.Timeouts
 	c.engineNetworks = src.Engine.Networks
-	c.instances = src.instancesByNetwork()
 	for _, h := range src.Hosts {
 		c.Networks = append(c.Networks, h.Networks...)
 		c.Endpoints = append(c.Endpoints, h.Endpoints...)
@@ -99,20 +96,6 @@ func newCollector(src Sources, q Question) *collector {
 		}
 	}
 	return c
-}
-
-// instancesByNetwork returns the instance of each network's plugin, or nothing if there is only one plugin.
-func (src Sources) instancesByNetwork() map[string]string {
-	if len(src.Hosts) < 2 {
-		return nil
-	}
-	instances := map[string]string{}
-	for _, h := range src.Hosts {
-		for _, n := range h.Networks {
-			instances[n.ID] = cmp.Or(h.Instance, datapath.DefaultInstance)
-		}
-	}
-	return instances
 }
 
 func (c *collector) close() {

@@ -30,9 +30,6 @@ type Facts struct {
 	// engineNetworks has all of Docker's networks, whatever their driver.
 	engineNetworks []engine.Network
 
-	// instances has the plugin's instance by network ID, if commands need --instance.
-	instances map[string]string
-
 	// enginePorts has the ports that the engine publishes for the receiver, if that is in a tenant's network.
 	enginePorts []engine.Port
 

@@ -150,7 +150,7 @@ func (w *pathCheck) policyTestCommand() string {
 	if port != 0 {
 		command += fmt.Sprintf(" %s %d", w.proto(), port)
 	}
-	return command + w.instanceFlag(w.To, w.publisher, w.From)
+	return command
 }
 
 // internalDropCause returns the cause of a drop at the edge of an endpoint's internal network.

@@ -19,7 +19,7 @@ func (w *pathCheck) allowCommand(owner string, s nettrace.Seen) string {
 		return ""
 	case owner == "firewalld" && belongsInZone(link):
 		return "to have firewalld trust all of weft's bridges, whose containers then reach every port of this host " +
-			"(docs/firewall.md#firewalld): weft install"
+			"(docs/firewall.md#firewalld), type weft install"
 	case owner != "ufw" || w.Port == 0 || strings.Contains(chain, "-user-") || !s.UFW: // a new rule would come too late
 		return ""
 	case strings.HasSuffix(chain, "input"):

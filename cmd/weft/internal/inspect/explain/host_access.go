@@ -44,8 +44,7 @@ func (w *pathCheck) adviceWithoutHostAccess(e engine.Endpoint) string {
 	case w.From.Kind == Container:
 		return w.joinAdvice()
 	case w.From.Kind == ThisHost && w.Port != 0 && canPublish:
-		return fmt.Sprintf("to reach only that port, at a free port of 127.0.0.1: weft publish %s 127.0.0.1::%d%s%s",
-			w.To.Name, w.Port, w.suffix(), w.instanceFlag(w.To))
+		return fmt.Sprintf("to reach only that port, at a free port of 127.0.0.1: weft publish %s 127.0.0.1::%d%s", w.To.Name, w.Port, w.suffix())
 	}
 	return ""
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // checkHostLinks checks the host side of both containers' interfaces.
@@ -189,7 +190,7 @@ func (w *pathCheck) checkForwarding(back bool) {
 		w.block("host", cause{SourceCheck, l.Name,
 			fmt.Sprintf("%s arrives on %s, but this host's route to %s leads elsewhere, and rp_filter is strict", what, l.Name, sender.Addr),
 			fmt.Sprintf("ip route get %s; then fix the route; or, to let %s accept every source address that this host has a route to: "+
-				"sysctl -w net.ipv4.conf.%s.rp_filter=2", sender.Addr, l.Name, strings.ReplaceAll(l.Name, ".", "/"))})
+				"%s", sender.Addr, l.Name, remedy.LoosenFilter(l.Name))})
 	}
 }
 

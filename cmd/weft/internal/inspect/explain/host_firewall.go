@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
@@ -81,7 +80,7 @@ func (w *pathCheck) hostAccessLink() (string, bool) {
 func (w *pathCheck) guardRemedy() string {
 	link, ok := w.hostAccessLink()
 	if !ok || !w.To.Addr.Is6() {
-		return "to make this host a router between all its networks, for every machine that its firewall admits" + w.guardOffAdvice()
+		return "to make this host a router between all its networks, for every machine that its firewall admits, type weft set FORWARD_GUARD=off"
 	}
 	rule := fmt.Sprintf("ip6tables -A FORWARD -o %s -s %s -d %s", link, w.From.Addr, w.To.Addr)
 	if w.Port != 0 {
@@ -89,13 +88,4 @@ func (w *pathCheck) guardRemedy() string {
 	}
 	return "make this host a router for this path (docs/lan.md#host-access): " +
 		"ip6tables -P FORWARD DROP; " + rule + " -j ACCEPT; sysctl -w net.ipv6.conf.all.forwarding=1"
-}
-
-// guardOffAdvice ends a sentence with the way to turn the forwarding guard off.
-func (f *Facts) guardOffAdvice() string {
-	driver := f.localDriver()
-	if isService(driver) {
-		return ", write FORWARD_GUARD=off in /etc/default/weft, and type: systemctl restart weft"
-	}
-	return ": weft set FORWARD_GUARD=off" + netchange.PluginFlag(driver)
 }

@@ -44,19 +44,6 @@ func (f *Facts) containersApartCause() cause {
 			f.joinAdvice(), e.NetworkName, f.changeAdvice(e, netchange.Option(plugin.OptionICC, "true")))}
 }
 
-// instanceFlag returns the flag that chooses the plugin of the first side that has one, or "" if commands need none.
-func (f *Facts) instanceFlag(sides ...Side) string {
-	for _, s := range sides {
-		if e, _ := s.endpoint(); f.instances[e.Network] != "" {
-			return " --instance " + f.instances[e.Network]
-		}
-	}
-	return ""
-}
-
-// isService reports whether a driver is weft as a systemd service. The name of a managed plugin has a tag.
-func isService(driver string) bool { return driver != "" && !strings.Contains(driver, ":") }
-
 // mtuAdvice says how to lower the MTU of the sender's network, or of the receiver's if the sender is no container.
 func (f *Facts) mtuAdvice() string {
 	for _, s := range []Side{f.From, f.To} {

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -112,13 +113,8 @@ func (l *lookup) aliasHint() string {
 	if !slices.ContainsFunc(l.networks, func(n status.Network) bool { return n.Mode == record.ModeOverlay && n.Options["dns"] == "true" }) {
 		return ""
 	}
-	hint := "; `weft cluster ps` lists the containers of other hosts; their aliases, Compose's service names and NAME.NETWORK " +
-		"need Docker's socket on each host"
-	driver := l.facts.localDriver()
-	if isService(driver) {
-		return hint + " (docs/install.md#dockers-socket)"
-	}
-	return hint + ", with which the plugin controls the host: weft install --docker-socket" + netchange.PluginFlag(driver)
+	return "; `weft cluster ps` lists the containers of other hosts; their aliases, Compose's service names and NAME.NETWORK " +
+		"need Docker's socket; on each host, run weft install --docker-socket, " + remedy.SocketRisk
 }
 
 // overlayHint returns a clause about the sender's first overlay network without weft's DNS, or "" if it has none.

@@ -38,7 +38,7 @@ func (f *Facts) unannounced(s Side) (cause, bool) {
 		case e.ID != own.ID:
 		case e.Announcement == record.Drained:
 			return cause{NotAnnounced, s.Name, s.Name + " is drained, so routers have no route to it",
-				"to let all clients reach it again: weft drain --undo " + s.Name + f.instanceFlag(s)}, true
+				"to let all clients reach it again: weft drain --undo " + s.Name}, true
 		case e.Announcement == record.Waiting:
 			return cause{NotAnnounced, s.Name, s.Name + " is not announced until its health check passes",
 				"docker ps; the check must need nothing beyond this host"}, true

@@ -4,10 +4,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // factsWithDriver returns the facts of two containers on separate networks. Docker knows the sender's with a driver.
@@ -45,30 +45,16 @@ func TestAmbiguousServiceNameBecomesNoAlias(t *testing.T) {
 	}
 }
 
-func TestAdviceSuitsTheKindOfInstallation(t *testing.T) {
-	for driver, want := range map[string]struct{ guard, aliases string }{
-		"weft:latest": {"weft set FORWARD_GUARD=off", "weft install --docker-socket"},
-		"net:2":       {"weft set FORWARD_GUARD=off --plugin net:2", "weft install --docker-socket --plugin net:2"},
-		"weft":        {"systemctl restart weft", "#dockers-socket)"},
+func TestAdviceIsWordedSoThatItCanBeAdaptedToTheService(t *testing.T) {
+	f := factsWithDriver("weft")
+	l := lookup{facts: f, networks: []status.Network{{Mode: "overlay", Options: map[string]string{"dns": "true"}}}}
+	for advice, want := range map[string]string{
+		(&pathCheck{Facts: &f}).guardRemedy(): ", set FORWARD_GUARD=off in /etc/default/weft",
+		l.aliasHint():                         "on each host, use the managed plugin",
 	} {
-		f := factsWithDriver(driver)
-		if got := (&pathCheck{Facts: &f}).guardRemedy(); !strings.HasSuffix(got, want.guard) {
-			t.Errorf("%s: got %q, want %q at its end", driver, got, want.guard)
+		if got := (remedy.Installation{Service: true}).Adapt(advice); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q in it", got, want)
 		}
-		l := lookup{facts: f, networks: []status.Network{{Mode: "overlay", Options: map[string]string{"dns": "true"}}}}
-		if got := l.aliasHint(); !strings.HasSuffix(got, want.aliases) {
-			t.Errorf("%s: got %q, want %q at its end", driver, got, want.aliases)
-		}
-	}
-}
-
-func TestCommandChoosesOneOfSeveralPlugins(t *testing.T) {
-	f := facts()
-	src := Sources{Hosts: []hoststatus.Host{{}, {Instance: "swarm"}}}
-	src.Hosts[1].Networks = f.Networks
-	f.instances = src.instancesByNetwork()
-	if got, want := (&pathCheck{Facts: &f}).policyTestCommand(), "weft policy test a b --instance swarm"; got != want {
-		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

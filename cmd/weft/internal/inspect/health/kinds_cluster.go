@@ -42,10 +42,10 @@ const (
 	DNSRRCaution = " (on a manager; it restarts the tasks, and excludes ingress ports)"
 )
 
-// SocketRisk leads to the command that gives a plugin Docker's socket.
-const SocketRisk = "give the plugin Docker's socket, so that whoever controls the plugin controls the host: "
+// GrantSocket leads to the command that gives a plugin Docker's socket.
+const GrantSocket = "give the plugin Docker's socket, so that whoever controls the plugin controls the host: "
 
-const grantSwarmSocket = SocketRisk + "weft set engine.source=/var/run/docker.sock --plugin weft-swarm"
+const grantSwarmSocket = GrantSocket + "weft set engine.source=/var/run/docker.sock --plugin weft-swarm"
 
 var clusterKinds = map[Code]Kind{
 	RoutedPolicy: {

@@ -39,7 +39,7 @@ func quote(word string) string {
 func Advice(n engine.Network, own status.Network, flag string) string {
 	switch {
 	case CanUpdate(n, own, flag):
-		return "weft network update " + n.Name + " " + flag + PluginFlag(n.Driver)
+		return "weft network update " + n.Name + " " + flag + pluginFlag(n.Driver)
 	case replaceable(n) && canMigrate(n, flag):
 		return "weft migrate --network " + n.Name + " " + flag
 	case n.Name == "bridge": // Docker's default bridge cannot be removed.
@@ -102,8 +102,8 @@ func canMigrate(n engine.Network, flag string) bool {
 	return movable && flag != IPv6 && n.Name != "bridge" && n.Name != "docker_gwbridge"
 }
 
-// PluginFlag returns the flag, after a space, that makes a command use a driver, or "" if that is the default.
-func PluginFlag(driver string) string {
+// pluginFlag returns the flag, after a space, that makes a command use a driver, or "" if that is the default.
+func pluginFlag(driver string) string {
 	if slices.Contains([]string{"", "weft", "weft:latest"}, driver) {
 		return ""
 	}
