@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/switchtest"
 )
 
 var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedyCase{
@@ -68,7 +69,24 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		says: []string{"if that server is the LAN's new router", "deletes the network"}, types: []string{"docker network disconnect"},
 		check: inOrder(webHasLease("lan"), lanReachesWeb("lan")),
 	},
+}}, {name: "ipvlan", start: filteredLANSite, cases: []remedyCase{
+	{
+		finding: "mac-filtered", leaves: []string{"container-detached"},
+		setUp: shell(leasedWeb),
+		says:  []string{"allow the container's addresses", "deletes the network"},
+		first: shell("docker network disconnect lan web"), types: []string{"docker network rm lan && weft network create"},
+		check: inOrder(shell("docker network connect lan web"), lanReachesWeb("lan"), hasNoWarning),
+	},
 }}}
+
+// filteredLANSite is a homeLANSite whose switch accepts only the MAC address of the host's card.
+func filteredLANSite(t *testing.T) site {
+	t.Helper()
+	harness.NeedKind(t, "ipvlan")
+	e, port := newSwitchedHost(t)
+	e.LAN.Wire.Net(t, "nft", switchtest.OnlyMAC(port, harness.CardMAC(harness.Host4)))
+	return site{hosts: harness.Members{e}, dhcp: e.LAN.DHCPHost(t)}
+}
 
 // unpinnedOnOlderEngines is the warning that every container on a LAN has before Docker 29.
 var unpinnedOnOlderEngines = []string{"address-unpinned"}
