@@ -30,7 +30,7 @@ func (d *Driver) applyDHCPSettings(ctx context.Context, n record.Network, e *rec
 			n.MTU = f.MTU
 		}
 		// With an address server, Open vSwitch carries the site's networks, each with its own MTU.
-		if note := lease.ApplyMTU(n, e, l.MTU, t.Parent || n.Options.OVS() != "" && d.served(n), d.adviseOptions); note != "" {
+		if note := lease.ApplyServerMTU(n, e, l.MTU, t.Parent || n.Options.OVS() != "" && d.served(n), d.adviseOptions); note != "" {
 			left = append(left, note)
 		}
 		if router := s.LinkLocalRouter(); router.IsValid() && n.Options.Egress != record.EgressNone {

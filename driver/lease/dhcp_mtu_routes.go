@@ -31,10 +31,10 @@ var unroutable = []netip.Prefix{
 	netip.MustParsePrefix("224.0.0.0/3"), netip.MustParsePrefix("::/80"), netip.MustParsePrefix("fe80::/10"), netip.MustParsePrefix("ff00::/8"),
 }
 
-// ApplyMTU applies the server's MTU if the user set none and the parent supports it. Otherwise it returns the reason,
-// if that is worth reporting. On a bridge, it applies no MTU: a bridge has the lowest MTU of its ports, so the host
-// would get the lower MTU too. advise says how to give the network options.
-func ApplyMTU(n record.Network, e *record.Endpoint, mtu int, onParent bool, advise func(record.Network, ...string) string) (note string) {
+// ApplyServerMTU applies the server's MTU if the user set none and the parent supports it. Otherwise it returns the
+// reason, if that is worth reporting. On a bridge, it applies no MTU: a bridge has the lowest MTU of its ports, so the
+// host would get the lower MTU too. advise says how to give the network options.
+func ApplyServerMTU(n record.Network, e *record.Endpoint, mtu int, onParent bool, advise func(record.Network, ...string) string) (note string) {
 	least, _ := n.LeastMTU()
 	switch {
 	case mtu == 0 || n.Options.MTU != 0 || mtu >= n.MTU:

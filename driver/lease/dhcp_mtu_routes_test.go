@@ -84,7 +84,7 @@ func TestHarmfulDHCPRoutesAndMTUsAreNotApplied(t *testing.T) {
 	}
 	for mtu, want := range map[int]int{0: 0, 68: 0, 575: 0, 576: 576, 1499: 1499, 1500: 0, 65535: 0} {
 		e = record.Endpoint{}
-		note := ApplyMTU(n, &e, mtu, true, nil)
+		note := ApplyServerMTU(n, &e, mtu, true, nil)
 		if e.MTU != want || (note != "") != (mtu > 0 && mtu < 576) {
 			t.Errorf("MTU %d: taken %d, %q", mtu, e.MTU, note)
 		}
