@@ -17,11 +17,4 @@ func TestStatusPrintsLeaseBesideItsAddress(t *testing.T) {
 			t.Errorf("%d columns: want pihole's lease only beside its second address:\n%s", width, out)
 		}
 	}
-	var piped strings.Builder
-	p.out = &piped
-	run(t.Context(), []string{"status", socket}, p)
-	_, rows, _ := strings.Cut(piped.String(), "\npihole ")
-	if row, _, _ := strings.Cut(rows, "\n"); !strings.Contains(strings.Join(strings.Fields(row), " "), "192.168.178.101 -, 11h") {
-		t.Errorf("in a pipe, want one row, with a lease or a dash for each address:\n%s", piped.String())
-	}
 }

@@ -25,7 +25,7 @@ func (d Host) overview(form Form) string {
 	}
 	b.WriteString(d.headline() + d.keyPending())
 	peers := slices.DeleteFunc(d.peers(true), func(row []string) bool { return len(row) == 1 }) // The notes are among the problems.
-	for _, table := range [][][]string{sortRows(d.networkSummary()), d.containerSummary(form), sortRows(peers)} {
+	for _, table := range [][][]string{sortRows(d.networkSummary()), d.containerSummary(form.Containers), sortRows(peers)} {
 		if len(table) > 1 {
 			b.WriteString("\n" + layout.Table(table, form.Width, "NETWORKS", "TUNNEL", "ENCRYPTED"))
 		}
@@ -101,7 +101,7 @@ func (d Host) networkSummary() [][]string {
 }
 
 // containerSummary lists the containers by name. An endpoint's ID stands for an unknown name.
-func (d Host) containerSummary(form Form) [][]string {
+func (d Host) containerSummary(docker []listing.Summary) [][]string {
 	holders, titles, leaseEnds := d.Holders(), d.networkTitles(), d.leaseEnds()
 	containers := map[string][]status.Endpoint{}
 	for _, e := range d.Endpoints {
@@ -121,12 +121,8 @@ func (d Host) containerSummary(form Form) [][]string {
 			addrs = append(addrs, endpointCells(e, titles[e.Network], holders.tenants[e.Network], leaseEnds)...)
 			ports = append(ports, e.Ports...)
 		}
-		published := ps.CompactPorts(ps.Ports(ports, dockerPorts(form.Containers, endpoints[0].ID)))
-		if form.Width > 0 && slices.ContainsFunc(addrs, hasLease) {
-			table = append(table, rowsByAddress(name, addrs, published)...)
-		} else {
-			table = append(table, containerRow(name, addrs, published))
-		}
+		published := ps.Ports(ports, dockerPorts(docker, endpoints[0].ID))
+		table = append(table, containerRows(name, addrs, ps.CompactPorts(published))...)
 	}
 	if len(leaseEnds) == 0 {
 		return layout.Without(table, "LEASE")
@@ -151,33 +147,26 @@ func endpointCells(e status.Endpoint, network, tenant string, leaseEnds map[Tena
 	return list
 }
 
-func hasLease(a addressCells) bool { return a.lease != "" }
-
-// rowsByAddress gives each address of a container a row, so that on a terminal a lease stands beside its address.
-func rowsByAddress(name string, addrs []addressCells, ports string) (rows [][]string) {
-	for _, a := range addrs {
-		rows = append(rows, []string{name, a.network, terminal.OrDash(a.address), terminal.OrDash(a.lease), ports})
-		name, ports = "", ""
+// containerRows returns one row for a container without a lease. Otherwise each address has a row, so that a lease
+// stands beside its address.
+func containerRows(name string, addrs []addressCells, ports string) (rows [][]string) {
+	if slices.ContainsFunc(addrs, func(a addressCells) bool { return a.lease != "" }) {
+		for _, a := range addrs {
+			rows = append(rows, []string{name, a.network, terminal.OrDash(a.address), terminal.OrDash(a.lease), ports})
+			name, ports = "", ""
+		}
+		return rows
 	}
-	return rows
-}
-
-// containerRow returns a container as one row, as programs read it. Its leases are in the order of its addresses.
-func containerRow(name string, addrs []addressCells, ports string) []string {
-	var networks, addresses, leases []string
+	var networks, addresses []string
 	for _, a := range addrs {
 		if a.network != "" {
 			networks = append(networks, a.network)
 		}
 		if a.address != "" {
 			addresses = append(addresses, a.address)
-			leases = append(leases, terminal.OrDash(a.lease))
 		}
 	}
-	if !slices.ContainsFunc(addrs, hasLease) {
-		leases = nil
-	}
-	return []string{name, layout.List(networks), layout.List(addresses), layout.List(leases), ports}
+	return [][]string{{name, layout.List(networks), layout.List(addresses), "-", ports}}
 }
 
 // dockerPorts returns the ports that Docker publishes for the container of an endpoint.
