@@ -61,10 +61,11 @@ func CommandSpans(text string) (spans []Span) {
 // clauseEnd matches the punctuation that ends a command which is not in backquotes.
 var clauseEnd = regexp.MustCompile(`^(?:[,;:.)]+(?:\s|$)| \()`)
 
-// commandLength returns the length of the command at the start of a text. Punctuation in the shell's quotes belongs to
-// the command, and so does a line that follows a backslash.
+// commandLength returns the length of the command at the start of a text. Punctuation in the shell's quotes or in $(…)
+// belongs to the command, and so does a line that follows a backslash.
 func commandLength(text string, backquoted bool) int {
 	var quote byte
+	substitutions := 0
 	for i := 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '\\' && quote != '\'':
@@ -77,6 +78,12 @@ func commandLength(text string, backquoted bool) int {
 			}
 		case c == '\'' || c == '"':
 			quote = c
+		case strings.HasPrefix(text[i:], "$("):
+			substitutions++
+		case substitutions > 0:
+			if c == ')' {
+				substitutions--
+			}
 		case c == '`', !backquoted && clauseEnd.MatchString(text[i:]):
 			return i
 		}

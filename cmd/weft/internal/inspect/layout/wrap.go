@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -70,14 +71,26 @@ func indentation(line string, hanging, width int) int {
 	return min(hanging, width-length(line))
 }
 
-// withoutPunctuation returns only the command of a line that has nothing else, so that the whole line can be pasted.
-// The line break takes the place of the punctuation.
+// withoutPunctuation lets a line end with its command, so that it can be copied to the end. The line break takes the
+// place of the punctuation. A line that has nothing else loses the command's backquotes too.
 func withoutPunctuation(line string) string {
 	commands := remedy.Commands(line)
 	if len(commands) == 1 && strings.Trim(strings.Replace(line, commands[0], "", 1), "`(),;:.") == "" {
 		return commands[0]
 	}
-	return line
+	return line[:cmp.Or(endOfLastCommand(line), len(line))]
+}
+
+// endOfLastCommand returns where the command ends that only punctuation follows in a text, or 0.
+func endOfLastCommand(text string) int {
+	spans := remedy.CommandSpans(text)
+	if len(spans) == 0 {
+		return 0
+	}
+	if end := spans[len(spans)-1].End; strings.Trim(text[end:], ",;:.") == "" {
+		return end
+	}
+	return 0
 }
 
 // Refill breaks paragraphs anew whose lines were made for a wider terminal. A width of 0 means no limit.
@@ -93,8 +106,8 @@ func Refill(text string, width int) string {
 }
 
 // breakLine breaks text between phrases, such as the items of a list. Only a phrase that is longer than width is broken
-// between words.
-func breakLine(text string, width int) []string {
+// between words. No words follow a command on its line, unless it has backquotes.
+func breakLine(text string, width int) (lines []string) {
 	var parts, phrase []string
 	all := words(text)
 	for i, word := range all {
@@ -107,8 +120,12 @@ func breakLine(text string, width int) []string {
 		}
 		parts = append(parts, phrase...)
 		phrase = nil
+		if endOfLastCommand(word) > 0 {
+			lines = append(lines, fill(parts, width)...)
+			parts = nil
+		}
 	}
-	return fill(parts, width)
+	return append(lines, fill(parts, width)...)
 }
 
 // fill puts as many parts on each line as fit. A part that is longer than width gets a line of its own.

@@ -25,6 +25,14 @@ func TestWrapSuitsEachKindOfLine(t *testing.T) {
 			"  do: first type docker restart nextcloud-database-1-2.",
 			"  do: first type\n   docker restart nextcloud-database-1-2",
 		},
+		"short command before more words": {
+			"Do: docker start web, or look for a VPN with that subnet",
+			"Do: docker start web\n    or look for a VPN with that subnet",
+		},
+		"command with a substitution": {
+			"type as root: ip route add 10.8.0.0/24 via $(docker inspect -f '{{.IP}}' wg)",
+			"type as root:\n    ip route add 10.8.0.0/24 via $(docker inspect -f '{{.IP}}' wg)",
+		},
 		"pipeline": {
 			`do: printf '%s\n' 'policy=closed' 'allow a -> b' | weft policy set shop -`,
 			"do:\n    " + `printf '%s\n' 'policy=closed' 'allow a -> b' | weft policy set shop -`,
