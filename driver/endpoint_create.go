@@ -100,10 +100,10 @@ func (d *Driver) parseEndpoint(req plugin.CreateEndpointRequest) (r endpointRequ
 		return r, err
 	}
 	r.rec, r.options, err = request.Endpoint(r.netRec, r.n.traits, req)
-	if err != nil {
-		return r, err
+	if errors.Is(err, request.ErrFastPath) {
+		return r, fmt.Errorf("%w; remove the option, or %s", err, d.adviseOptions(r.netRec, "fastpath=false"))
 	}
-	if err := d.checkRates(r.netRec, r.options.Rates); err != nil {
+	if err != nil {
 		return r, err
 	}
 	r.name = d.requestedBy(r.netRec, r.rec)

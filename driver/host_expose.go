@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -43,10 +44,10 @@ func (d *Driver) Expose(ctx context.Context, id string, addrs []netip.Prefix) er
 // The caller holds n.mu.
 func (d *Driver) hostEndpointLocked(ctx context.Context, n *network, addrs []netip.Prefix) (record.Endpoint, error) {
 	e := record.Endpoint{ID: hostID, Network: n.rec.ID, MAC: record.BridgeMAC(n.rec.ID), Timestamp: n.rec.Host.Timestamp}
-	if err := conflict.Exposed(n.rec, n.traits); err != nil {
-		return e, err
-	}
-	if err := d.checkHostIsNoGateway(n.rec); err != nil {
+	switch err := conflict.Exposed(n.rec, n.traits); {
+	case errors.Is(err, conflict.ErrHostIsGateway):
+		return e, d.hostIsGatewayError(n.rec)
+	case err != nil:
 		return e, err
 	}
 	if err := d.checkHostMayJoin(n.rec); err != nil {

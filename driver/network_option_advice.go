@@ -17,18 +17,9 @@ func (d *Driver) adviseOptions(n record.Network, options ...string) string {
 	return remedy.SetOption(n.ID, options...)
 }
 
-// checkRates refuses the rates of an endpoint on a network with the fast path.
-func (d *Driver) checkRates(n record.Network, rates record.Rates) error {
-	if !n.Options.FastPath || rates == (record.Rates{}) {
-		return nil
-	}
-	return fmt.Errorf("endpoint option %s: the network has fastpath=true, which allows no rates or marks; remove the option, or %s",
-		rates, d.adviseOptions(n, "fastpath=false"))
-}
-
-// checkHostIsNoGateway returns an error if the host has the gateway's address of an overlay, and so can have no other.
-// It advises other options only if the network would accept them.
-func (d *Driver) checkHostIsNoGateway(n record.Network) error {
+// hostIsGatewayError says that the host has the gateway's address of an overlay, and so can have no other. It advises
+// other options only if the network would accept them.
+func (d *Driver) hostIsGatewayError(n record.Network) error {
 	changed := n
 	changed.Subnets = slices.Clone(n.Subnets) // Validate may complete them.
 	var cause, effects string
@@ -51,11 +42,8 @@ func (d *Driver) checkHostIsNoGateway(n record.Network) error {
 		options = append(options, "egress=engine")
 		changed.Options.Egress = record.EgressEngine
 	}
-	if cause == "" {
-		return nil
-	}
 	if d.backends[n.Mode].Validate(&changed) != nil {
 		return errors.New(cause + "; other options of the network depend on that, so use the gateway's address")
 	}
-	return fmt.Errorf("%s; use that address, or for another, which %s, %s", cause, effects, d.adviseOptions(n, options...))
+	return fmt.Errorf("%s; use that address, or change the network, which %s; for that, %s", cause, effects, d.adviseOptions(n, options...))
 }

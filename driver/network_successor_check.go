@@ -20,7 +20,7 @@ import (
 var successorID = strings.Repeat("0", 64)
 
 // CheckSuccessor returns the error with which the driver would refuse a network once its predecessor is gone. It
-// changes nothing, so it misses what only the kernel or a probe of the LAN would refuse.
+// creates nothing, so it misses what only the kernel, a probe of the LAN or the successor's new pools would refuse.
 func (d *Driver) CheckSuccessor(ctx context.Context, check handover.CheckRequest) error {
 	predecessor, _ := d.networkRecord(check.Predecessor)
 	ctx = tenant.NewContext(ctx, predecessor.Tenant)
@@ -90,7 +90,7 @@ func (d *Driver) checkBridgeExists(ctx context.Context, n record.Network) error 
 	return err
 }
 
-// checkBesideOthers has the checks of createNetwork, without the predecessor and the networks that would give way.
+// checkBesideOthers checks a successor against the host and its networks, except those that would give way.
 func (d *Driver) checkBesideOthers(ctx context.Context, n record.Network, check handover.CheckRequest) error {
 	d.change.Lock()
 	defer d.change.Unlock()

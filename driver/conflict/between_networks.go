@@ -148,6 +148,9 @@ func forgetHint(id string) string {
 	return fmt.Sprintf("or remove that network (if `docker network ls` does not show it, with `weft network forget %s`)", record.Short(id))
 }
 
+// ErrHostIsGateway is the error of [Exposed] for an overlay with egress=driver or dns=true.
+var ErrHostIsGateway = errors.New("the host has the gateway's address on the network, and can have no other")
+
 // Exposed returns an error if this host cannot have an address of its own on the network.
 func Exposed(n record.Network, t mode.Traits) error {
 	switch {
@@ -159,6 +162,8 @@ func Exposed(n record.Network, t mode.Traits) error {
 	case swarm.IsNetwork(n.ID):
 		return errors.New("a swarm removes its network from a host with the last container there, and would take the host's address with it; " +
 			"use a network created on this host")
+	case n.Options.Egress == record.EgressDriver, n.Options.DNS:
+		return ErrHostIsGateway
 	}
 	return nil
 }
