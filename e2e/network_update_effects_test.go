@@ -21,6 +21,8 @@ func TestNetworkUpdatePlanNamesLostResolversAndDrains(t *testing.T) {
 		if strings.Contains(out, "prepared will") {
 			t.Error("the plan names a container that has --dns")
 		}
+	} else {
+		harness.Note("not tested in %s: egress_allow, which this engine may refuse", t.Name())
 	}
 
 	h.e.WeftNetwork(t, "site", "-o", "mode=routed", "--subnet", "10.61.0.0/24")

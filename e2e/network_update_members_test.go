@@ -61,6 +61,8 @@ func TestNetworkUpdateEndsWithContainersRunning(t *testing.T) {
 		{"a unit removes its project", updateOutlivesComposeDown},
 		{"an app needs its database", updateStartsAppAfterDatabase},
 		{"a rollback names what is down", rollbackNamesDownContainers},
+		{"a rollback cannot connect one", rollbackStartsOthersIfOneCannotConnect},
+		{"a repeated update names what has gone", repeatedUpdateNamesRemovedMember},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := sharedHost{composeProjectOn(t, host, filepath.Base(t.Name()))}
@@ -107,7 +109,7 @@ func updateOutlivesComposeDown(t *testing.T, h sharedHost) {
 	if h.docker(t, "inspect -f {{.HostConfig.NetworkMode}} web") != "shop" {
 		t.Skip("this Compose names the network by its ID, which the update refuses")
 	}
-	out := sharedHost{h.intercepting(t, `"stop "*`, "docker rm -f web >/dev/null")}.weft(t, "network update shop -y -o mtu=1400", "is updated", "<nil>")
+	out := sharedHost{h.intercepting(t, `"stop "*`, "(docker compose down || docker-compose down) >/dev/null 2>&1")}.weft(t, "network update shop -y -o mtu=1400", "is updated", "<nil>")
 	h.wantRunning(t, "db")
 	h.pasteCommands(t, lastLine(out))
 	h.wantRunning(t, "web")
@@ -170,6 +172,44 @@ func rollbackNamesDownContainers(t *testing.T, h sharedHost) {
 	}
 	h.pasteCommands(t, advice)
 	h.wantRunning(t, "app")
+}
+
+func rollbackStartsOthersIfOneCannotConnect(t *testing.T, h sharedHost) {
+	t.Helper()
+	h.e.WeftNetwork(t, "shop")
+	h.e.Run(t, "db", "--network", "shop")
+	h.e.Run(t, "app", "--network", "shop")
+	refusing := sharedHost{h.intercepting(t, `"network connect "*app`, "docker network disconnect shop app; echo refused >&2; exit 1")}
+	out := refusing.weft(t, "network update shop -y -o mtu=1400", "undoing failed too", "exit status 1")
+	h.wantRunning(t, "db")
+	_, advice, named := strings.Cut(lastLine(out), "these containers are down: app")
+	if !named {
+		t.Fatal("the last line does not name app")
+	}
+	h.pasteCommands(t, advice+" --yes")
+	h.wantRunning(t, "db", "app")
+}
+
+func repeatedUpdateNamesRemovedMember(t *testing.T, h sharedHost) {
+	t.Helper()
+	h.e.WeftNetwork(t, "shop")
+	h.e.Run(t, "db", "--network", "shop")
+	h.e.Run(t, "extra", "--network", "shop")
+	h.docker(t, "create --name job --network shop "+harness.Image+" /bin/sh -c true")
+	const stop, removal, creation = 1, 2, 3
+	h.atCalls(t, map[int]string{
+		stop:     "docker rm -f extra >/dev/null",
+		removal:  "docker start -a job",
+		creation: killWeft,
+	}).weft(t, "network update shop -y -o mtu=1400", "killed")
+	finishedAt := h.docker(t, "inspect -f {{.State.FinishedAt}} job")
+	if out := h.weft(t, "network update shop -y", "is updated"); !strings.Contains(lastLine(out), "has removed extra") {
+		t.Error("the last line does not name extra")
+	}
+	h.wantRunning(t, "db")
+	if h.docker(t, "inspect -f {{.State.FinishedAt}} job") != finishedAt {
+		t.Error("the job has run again")
+	}
 }
 
 // Other programs do these while weft works. Each fails silently where Docker refuses it at that step.

@@ -9,11 +9,11 @@ import (
 
 // Result is what the checks after a move have found. It is valid with an error too.
 type Result struct {
-	Unannounced   []string // the lines about the changes that showed only afterwards
-	Closed        bool     // whether the latest comparison has passed
-	HealthPending bool     // whether the wait ended before a health check had a result
+	Unannounced []string // the lines about the changes that showed only afterwards
+	Closed      bool     // whether the latest comparison has passed
 
-	portsUnknown bool // whether the plugin did not tell its ports
+	portsUnknown  bool // whether the plugin did not tell its ports
+	healthPending bool // whether the wait ended before a health check had a result
 }
 
 // Compare finds the changes that were not announced. If one opens something, a move to weft fails.
@@ -54,19 +54,24 @@ func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 	return r, nil
 }
 
-// Verify checks the started containers. An opening must not last while the probes wait, so it looks for those first,
-// and again when all containers run.
+// Verify checks the started containers, and waits until the probes pass.
 func (sc Scope) Verify(ctx context.Context, b Baseline, probes []Probe) (Result, error) {
+	return sc.VerifyAfter(ctx, b, func(ctx context.Context) (bool, error) { return sc.await(ctx, probes) })
+}
+
+// VerifyAfter is Verify with the caller's own wait. An opening must not last during that, so it looks for those first,
+// and again when all containers run.
+func (sc Scope) VerifyAfter(ctx context.Context, b Baseline, await func(context.Context) (healthPending bool, err error)) (Result, error) {
 	r, err := sc.Compare(ctx, b)
 	if err != nil {
 		return r, err
 	}
-	healthPending, err := sc.await(ctx, probes)
+	healthPending, err := await(ctx)
 	if err != nil {
 		return r, err
 	}
 	r, err = sc.Compare(ctx, b)
-	r.HealthPending = healthPending
+	r.healthPending = healthPending
 	return r, err
 }
 
@@ -102,7 +107,7 @@ func (sc Scope) Summary(probes []Probe, r Result) (lines []string) {
 	if len(ports) > 0 {
 		lines = append(lines, "TCP ports that answer as before: "+strings.Join(sortedKeys(ports), ", "))
 	}
-	if r.HealthPending {
+	if r.healthPending {
 		lines = append(lines, "A health check has no result yet; watch it in docker ps.")
 	}
 	return append(lines, r.Unannounced...)

@@ -13,12 +13,18 @@ import (
 	"github.com/weftnet/weft/internal/supervise"
 )
 
+// quietRounds is how many rounds of probes pass before the user is told about the wait.
+const quietRounds = 5
+
 // awaitMembers waits until the probes pass. All members start at once, so a program may end because its database is not
 // ready yet. Such members are started again once the others are healthy, and once more when the wait has expired.
 func (p *Plan) awaitMembers(ctx context.Context, runner steps.Runner, n network) (healthPending bool, err error) {
 	tries := restartTries{limit: len(p.move.Members)}
 	deadline := time.Now().Add(p.options.Wait)
-	for supervise.Sleep(ctx, compare.ProbeInterval) {
+	for round := 1; supervise.Sleep(ctx, compare.ProbeInterval); round++ {
+		if round == quietRounds {
+			_, _ = fmt.Fprintf(runner.Out, "Waiting up to %v for the containers to run, be healthy, and answer as before.\n", p.options.Wait)
+		}
 		if err := p.followMembers(ctx); err != nil {
 			return false, err
 		}

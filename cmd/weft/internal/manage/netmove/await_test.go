@@ -27,18 +27,19 @@ func TestFailedMembersGetOneTryBeforeAndOneAfterTheWait(t *testing.T) {
 
 func TestRepeatedMoveStartsWhatItStoppedButNoFinishedJob(t *testing.T) {
 	const members = `"From":{"Name":"shop"},"Members":[{"ID":"1","Name":"job","Running":true}]`
-	const starting = `,"Starting":"2026-05-01T10:00:00Z"`
+	const stopped = `,"Stopped":"2026-05-01T10:00:00Z"`
 	for _, c := range []struct {
 		journal, state string
 		runs           bool
 	}{
-		{members + starting, `"Status":"exited","StartedAt":"2026-05-01T10:00:01Z"`, false},
-		{members + starting, `"Status":"exited","StartedAt":"2026-05-01T10:00:01Z","ExitCode":1`, true},
-		{members + starting, `"Status":"exited","StartedAt":"2026-05-01T09:00:00Z"`, true},
+		{members + stopped, `"Status":"exited","StartedAt":"2026-05-01T10:00:01Z"`, false},
+		{members + stopped, `"Status":"exited","StartedAt":"2026-05-01T10:00:01Z","ExitCode":1`, true},
+		{members + stopped, `"Status":"exited","StartedAt":"2026-05-01T09:00:00Z"`, true},
+		{members + stopped + `,"Probes":[{"replica":"job","healthy":true}]`, `"Status":"exited","StartedAt":"2026-05-01T10:00:01Z"`, true},
 		{members, `"Status":"exited","StartedAt":"2026-05-01T10:00:01Z"`, true}, // as earlier releases write it
 	} {
 		j := decode[journal](t, "{"+c.journal+"}")
-		if got := j.memberOf(decode[engine.Container](t, `{"Id":"1","State":{`+c.state+`}}`)).Running; got != c.runs {
+		if got := j.memberOf(decode[engine.Container](t, `{"Id":"1","Name":"/job","State":{`+c.state+`}}`)).Running; got != c.runs {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}

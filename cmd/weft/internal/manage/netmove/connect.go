@@ -1,6 +1,7 @@
 package netmove
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -79,16 +80,17 @@ func sameFixedAddresses(a, b engine.Endpoint) bool {
 }
 
 // reconnect gives members their endpoints back, which Docker can drop when a start fails. The next start would succeed
-// without the network.
-func (p *Plan) reconnect(ctx context.Context, n network, members []member) error {
+// without the network. It returns the members that are connected now, and the first failure.
+func (p *Plan) reconnect(ctx context.Context, n network, members []member) (connected []member, failure error) {
 	for _, m := range members {
-		if m.Endpoint == nil || p.lastSeen[m.ID].AttachedTo(n.Name) {
-			continue
+		if m.Endpoint != nil && !p.lastSeen[m.ID].AttachedTo(n.Name) {
+			connect := p.options.Docker.ConnectStep(m.Name, p.move.endpointOn(n, m))
+			if err := p.unlessSettled(connect, m).Do(ctx); err != nil {
+				failure = cmp.Or(failure, err)
+				continue
+			}
 		}
-		connect := p.options.Docker.ConnectStep(m.Name, p.move.endpointOn(n, m))
-		if err := p.unlessSettled(connect, m).Do(ctx); err != nil {
-			return err
-		}
+		connected = append(connected, m)
 	}
-	return nil
+	return connected, failure
 }

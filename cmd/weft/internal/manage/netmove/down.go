@@ -13,6 +13,17 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
+// withDownAfterKill adds the containers that an earlier run has left down to the error of a run that has not begun.
+func (p *Plan) withDownAfterKill(ctx context.Context, err error) error {
+	if !p.resumed {
+		return err
+	}
+	if down := p.describeDown(context.WithoutCancel(ctx)); down != "" {
+		return fmt.Errorf("%w; %s", err, down)
+	}
+	return err
+}
+
 // describeDown names the containers that ran before the move and do not run now, each with the command that starts it.
 // It returns "" if there is none.
 func (p *Plan) describeDown(ctx context.Context) string {
@@ -22,47 +33,54 @@ func (p *Plan) describeDown(ctx context.Context) string {
 	}
 	p.setMembers(p.move.selectMembers(all))
 	var clauses []string
-	for _, m := range p.ended {
-		clauses = append(clauses, p.describeEnded(m, all)...)
+	for _, m := range p.move.Ended {
+		clauses = append(clauses, describeEnded(m, all)...)
 	}
 	for _, m := range p.move.Members {
 		if p.lastSeen[m.ID].State.Restarting {
 			clauses = append(clauses, fmt.Sprintf("%s keeps restarting; to see why, type: docker logs %[1]s", m.Name))
 		}
 	}
-	return strings.Join(append(clauses, p.describeFailed()...), "; ")
+	return strings.Join(append(clauses, p.describeFailed(ctx)...), "; ")
 }
 
 // describeEnded describes a member that has finished or was removed, unless a container of its name runs.
-func (p *Plan) describeEnded(m member, all []engine.Container) []string {
-	former := p.lastSeen[m.ID]
+func describeEnded(m member, all []engine.Container) []string {
 	i := slices.IndexFunc(all, func(c engine.Container) bool { return c.Name == m.Name && c.State.Status != "removing" })
 	switch {
-	case i >= 0 && all[i].State.Running, former.HostConfig.AutoRemove:
+	case i >= 0 && all[i].State.Running:
 		return nil
 	case i >= 0 && all[i].ID == m.ID:
 		return []string{fmt.Sprintf("%s has ended with exit code 0, and was not started again; to run it once more, type: docker start %[1]s", m.Name)}
 	case i >= 0:
 		return []string{fmt.Sprintf("another program has recreated %s, which does not run; to start it, type: docker start %[1]s", m.Name)}
-	}
-	if project, found := migrate.FindProject(former.Project); found {
-		up := project.ComposeCommand(compose.Program(former.Project.Version), "up", "-d", former.Service)
-		return []string{fmt.Sprintf("another program has removed %s; to create it again, type: %s", m.Name, up)}
+	case m.Recreate != "":
+		return []string{fmt.Sprintf("another program has removed %s; to create it again, type: %s", m.Name, m.Recreate)}
 	}
 	return []string{fmt.Sprintf("another program has removed %s, so create it again if you need it", m.Name)}
 }
 
-// describeFailed describes the members that should run. While the move is unfinished, docker start would fail, or
-// start them on a network that has not passed the checks.
-func (p *Plan) describeFailed() []string {
+// composeUp returns the command that creates a container of Compose, or "" if this host lacks its project's files.
+func composeUp(c engine.Container) string {
+	project, found := migrate.FindProject(c.Project)
+	if !found {
+		return ""
+	}
+	return project.ComposeCommand(compose.Program(c.Project.Version), "up", "-d", c.Service)
+}
+
+// describeFailed describes the members that should run. If an unfinished move has removed the network, docker start
+// would fail, or start them on a network that has not passed the checks.
+func (p *Plan) describeFailed(ctx context.Context) []string {
 	failed := p.failedMembers()
 	if len(failed) == 0 {
 		return nil
 	}
 	names := namesOf(failed)
-	if _, err := os.Stat(p.journalPath()); err == nil {
-		command := p.options.Sudo + p.move.command(p.options.Undo)
-		return []string{fmt.Sprintf("down until then: %s; to finish, type: %s", strings.Join(names, ", "), command)}
+	id, _ := p.presentID(ctx) // If that fails, the network counts as removed.
+	if _, err := os.Stat(p.journalPath()); err == nil && id != p.move.From.ID {
+		command := p.options.Sudo + p.move.command(p.move.leavesWeft() != p.reverses())
+		return []string{fmt.Sprintf("these containers are down: %s; once the cause is corrected, type: %s", strings.Join(names, ", "), command)}
 	}
 	var reasons []string
 	for _, m := range failed {

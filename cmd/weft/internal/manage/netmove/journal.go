@@ -34,8 +34,10 @@ type journal struct {
 	UnsavedPorts map[string][]string `json:",omitempty"` // by the IDs of the members' endpoints
 	// Imported is the ID of the last network that has got all of Handover. What it lacks later, the user has removed.
 	Imported string `json:",omitempty"`
-	// Starting is when the move began to start the members. It is zero again before the move stops them.
-	Starting time.Time `json:",omitzero"`
+	// Stopped is when the move had stopped the members. It is zero until then, and again before the next stop.
+	Stopped time.Time `json:",omitzero"`
+	// Ended has the members that ran, and have been removed or have finished since.
+	Ended []member `json:",omitempty"`
 }
 
 func (j journal) leavesWeft() bool { return j.To.compared().BuiltIn() }
@@ -148,7 +150,7 @@ func (p *Plan) writeJournal(ctx context.Context) error {
 	if err := p.leaveClosed(ctx); err != nil {
 		return err
 	}
-	p.move.Starting = time.Time{}
+	p.move.Stopped = time.Time{}
 	return p.saveJournal()
 }
 

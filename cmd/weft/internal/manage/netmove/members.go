@@ -17,6 +17,8 @@ type member struct {
 	ID, Name string
 	Running  bool
 	Endpoint *engine.Endpoint `json:",omitempty"` // as before the move; nil if it shares a namespace
+	// Recreate is the command with which Compose would create the container again, if it has one.
+	Recreate string `json:",omitempty"`
 }
 
 // readMembers adds the network's containers to the move, and takes out those that were removed since an earlier run.
@@ -77,13 +79,17 @@ func (p *Plan) setMembers(containers []engine.Container) {
 	running := map[string]bool{}
 	for _, c := range containers {
 		m := p.move.memberOf(c)
+		if p.move.indexOf(c) < 0 {
+			m.Recreate = composeUp(c)
+		}
 		members = append(members, m)
 		running[m.ID] = m.Running
 		p.lastSeen[m.ID] = c
 	}
 	for _, m := range p.move.Members {
-		if m.Running && !running[m.ID] {
-			p.ended = append(p.ended, m)
+		listed := slices.ContainsFunc(p.move.Ended, func(e member) bool { return e.ID == m.ID })
+		if m.Running && !running[m.ID] && !listed && !p.lastSeen[m.ID].HostConfig.AutoRemove {
+			p.move.Ended = append(p.move.Ended, member{ID: m.ID, Name: m.Name, Recreate: m.Recreate})
 		}
 	}
 	p.move.Members = members
@@ -98,13 +104,18 @@ func (j journal) memberByID(id string) (member, bool) {
 	return j.Members[i], true
 }
 
-// hasFinished reports whether a container that the move has started has ended with success, as a job does.
+// hasFinished reports whether a container has run since the stop, and has ended with success, as a job does. A server
+// ends like that too, at a shutdown of the host. So one that had a health check or a port is never taken for a job.
 func (j journal) hasFinished(c engine.Container) bool {
-	return j.hasStartedAgain(c) && c.State.Status == "exited" && c.State.ExitCode == 0
+	showsServer := func(probe compare.Probe) bool {
+		return probe.Replica == c.Name && (probe.Healthy || probe.Port.IsValid())
+	}
+	succeeded := c.State.Status == "exited" && c.State.ExitCode == 0
+	return succeeded && j.hasStartedAgain(c) && !slices.ContainsFunc(j.Probes, showsServer)
 }
 
 func (j journal) hasStartedAgain(c engine.Container) bool {
-	return !j.Starting.IsZero() && c.State.StartedAt.After(j.Starting)
+	return !j.Stopped.IsZero() && c.State.StartedAt.After(j.Stopped)
 }
 
 func (j journal) indexOf(c engine.Container) int {
@@ -119,6 +130,7 @@ func (j journal) memberOf(c engine.Container) member {
 	if i := j.indexOf(c); i >= 0 {
 		m.Running = m.Running || j.Members[i].Running && !j.hasFinished(c)
 		m.Endpoint = j.Members[i].Endpoint
+		m.Recreate = j.Members[i].Recreate
 	} else if c.AttachedTo(j.From.Name) {
 		m.Endpoint = new(c.Endpoint(j.From.Name))
 	}

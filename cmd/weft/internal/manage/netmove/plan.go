@@ -51,7 +51,6 @@ type Plan struct {
 	warnings   []string // what the run could not restore
 
 	lastSeen    map[string]engine.Container // the members' latest state during the run, by ID
-	ended       []member                    // the members that ran, and have been removed or have finished since
 	unpublished map[string]error            // why a step of weft publish has failed, by its line
 }
 
@@ -66,6 +65,7 @@ func NewPlan(ctx context.Context, o Options) (*Plan, error) {
 		return nil, err
 	}
 	if err := p.prepare(ctx); err != nil {
+		err = p.withDownAfterKill(ctx, err)
 		p.Close()
 		return nil, err
 	}

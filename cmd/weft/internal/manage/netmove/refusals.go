@@ -89,7 +89,7 @@ func (n network) settingOnlyForWeft() string {
 func (n network) checkContainer(c engine.Container) error {
 	switch {
 	case c.State.Running && c.HostConfig.AutoRemove:
-		return fmt.Errorf("container %s has --rm, so stopping would remove it; stop it yourself, and run it again after the move", c.Name)
+		return fmt.Errorf("container %s has --rm, so stopping would remove it; stop it yourself, and run it again afterwards", c.Name)
 	case c.State.Running && isSwarmTask(c):
 		return fmt.Errorf("container %s is a swarm's task; first type: %s", c.Name, steps.Line("docker", "network", "disconnect", n.Name, c.Name))
 	case c.State.Paused:

@@ -48,7 +48,7 @@ func (p *Plan) rollBack(ctx context.Context, runner steps.Runner) error {
 
 func (p *Plan) restoreAndStart(ctx context.Context, runner steps.Runner) error {
 	n := p.move.From
-	var connectErr error
+	var unfinished error // why a member lacks its endpoint, or could not be tried; it must not keep the others down
 	if id, err := p.presentID(ctx); err != nil || id != n.ID {
 		n = p.original()
 		if err := p.removeInSpiteOfStarts(ctx, runner); err != nil {
@@ -57,20 +57,19 @@ func (p *Plan) restoreAndStart(ctx context.Context, runner steps.Runner) error {
 		if err := runner.Run(ctx, append(p.createSteps(n, false), steps.Check(p.followMembers))...); err != nil {
 			return err
 		}
-		for _, step := range p.connectAllSteps(n, false) { // One member must not keep the others down.
-			connectErr = cmp.Or(connectErr, runner.Run(ctx, step))
+		for _, step := range p.connectAllSteps(n, false) {
+			unfinished = cmp.Or(unfinished, runner.Run(ctx, step))
 		}
 	}
-	startErr := p.startMembers(ctx, runner, n)
-	if startErr != nil && !errors.As(startErr, new(startError)) {
-		return startErr
+	if err := p.startMembers(ctx, runner, n); !errors.As(err, new(startError)) {
+		unfinished = cmp.Or(unfinished, err)
 	}
 	_, err := p.awaitMembers(ctx, runner, n)
 	if err != nil && len(p.failedMembers()) == 0 { // The last line names those that have failed.
 		p.warnings = append(p.warnings, fmt.Sprintf("Warning: %v", err))
 	}
-	if connectErr != nil {
-		return connectErr
+	if unfinished != nil {
+		return unfinished
 	}
 	return runner.Run(ctx, p.options.Docker.RemoveJournal(p.journalPath()))
 }
@@ -84,7 +83,7 @@ func (p *Plan) removeInSpiteOfStarts(ctx context.Context, runner steps.Runner) (
 		if err = p.followMembers(ctx); err != nil {
 			return err
 		}
-		p.move.Starting = time.Time{}
+		p.move.Stopped = time.Time{}
 		if err = p.saveJournal(); err != nil {
 			return err
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -15,7 +14,7 @@ import (
 // or else the last line, names the containers that ran before and do not run now.
 func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, err error) {
 	if err := runner.Run(ctx, steps.Check(p.writeJournal)); err != nil {
-		return nil, err
+		return nil, p.withDownAfterKill(ctx, err)
 	}
 	if runner.DryRun {
 		return nil, runner.Run(ctx, p.stopped.EnabledDuring(p.plannedSteps())...)
@@ -55,7 +54,8 @@ func (p *Plan) moveOrRollBack(ctx context.Context, runner steps.Runner) ([]strin
 	if err := p.moveForward(ctx, runner); err != nil {
 		return nil, p.rollBackAfter(ctx, runner, err)
 	}
-	result, checkErr := p.verify(ctx, runner)
+	await := func(ctx context.Context) (bool, error) { return p.awaitMembers(ctx, runner, p.move.To) }
+	result, checkErr := p.options.VerifyAfter(ctx, p.move.Baseline, await)
 	if checkErr != nil && !p.options.Undo { // A failed check must not keep anybody on weft.
 		return nil, p.rollBackAfter(ctx, runner, checkErr)
 	}
@@ -99,22 +99,6 @@ func (p *Plan) blameRunning(ctx context.Context, failure error) error {
 		}
 	}
 	return failure
-}
-
-// verify checks the started containers. An opening must not last while the probes wait, so it looks for those first,
-// and again when all containers run.
-func (p *Plan) verify(ctx context.Context, runner steps.Runner) (compare.Result, error) {
-	result, err := p.options.Compare(ctx, p.move.Baseline)
-	if err != nil {
-		return result, err
-	}
-	healthPending, err := p.awaitMembers(ctx, runner, p.move.To)
-	if err != nil {
-		return result, err
-	}
-	result, err = p.options.Compare(ctx, p.move.Baseline)
-	result.HealthPending = healthPending
-	return result, err
 }
 
 func (p *Plan) checkClosed(ctx context.Context) error {

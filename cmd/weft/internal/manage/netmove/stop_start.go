@@ -1,6 +1,7 @@
 package netmove
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -33,12 +34,21 @@ func (p *Plan) stopSteps() []steps.Step {
 	stopAll := stop.Do
 	stop.Do = func(ctx context.Context) error {
 		err := stopAll(ctx) // Docker stops the others even if one has been removed.
-		if err != nil && p.followMembers(ctx) == nil && !slices.ContainsFunc(p.stillMembers(members), p.runs) {
-			return nil
+		if err != nil && (p.followMembers(ctx) != nil || slices.ContainsFunc(p.stillMembers(members), p.runs)) {
+			return err
 		}
-		return err
+		return p.markStopped()
 	}
 	return []steps.Step{stop}
+}
+
+// markStopped records that whatever starts from now on was not stopped by the move, unless that is recorded already.
+func (p *Plan) markStopped() error {
+	if !p.move.Stopped.IsZero() {
+		return nil
+	}
+	p.move.Stopped = time.Now()
+	return p.saveJournal()
 }
 
 // disconnectSteps returns the steps that take the members off the network which must keep running.
@@ -63,8 +73,7 @@ func (p *Plan) startMembers(ctx context.Context, runner steps.Runner, n network)
 	if err := p.followMembers(ctx); err != nil {
 		return err
 	}
-	p.move.Starting = time.Now()
-	if err := p.saveJournal(); err != nil {
+	if err := p.markStopped(); err != nil { // The stop may have failed, or had nothing to do.
 		return err
 	}
 	return runner.Run(ctx, p.startSteps(n, p.toRestart())...)
@@ -81,12 +90,18 @@ func (p *Plan) startSteps(n network, members []member) []steps.Step {
 // startError means that Docker has refused to start a member. The member is connected, so a later start can succeed.
 type startError struct{ error }
 
-// start starts as many of the members as it can, in order. It repeats the failed starts as long as others succeed,
-// since a container may need a later one, as with --link.
+// start starts as many of the members as it can, in order. It leaves out those that it cannot connect.
 func (p *Plan) start(ctx context.Context, n network, members []member) error {
-	if err := p.reconnect(ctx, n, members); err != nil {
-		return err
+	connected, connectErr := p.reconnect(ctx, n, members)
+	if len(connected) == 0 {
+		return connectErr
 	}
+	return cmp.Or(connectErr, p.startConnected(ctx, n, connected))
+}
+
+// startConnected repeats the failed starts as long as others succeed, since a container may need a later one, as with
+// --link.
+func (p *Plan) startConnected(ctx context.Context, n network, members []member) error {
 	out, stderr, startErr := p.options.Docker.CLI.Outputs(ctx, append([]string{"start"}, namesOf(members)...)...)
 	if startErr == nil {
 		return nil
@@ -102,7 +117,7 @@ func (p *Plan) start(ctx context.Context, n network, members []member) error {
 	case len(refused) < len(members):
 		return p.start(ctx, n, refused)
 	}
-	if err := p.reconnect(ctx, n, refused); err != nil {
+	if _, err := p.reconnect(ctx, n, refused); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(p.failedMembers(), p.hasCrashed) { // They may need that one, and are started again with it.
