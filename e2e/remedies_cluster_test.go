@@ -110,7 +110,7 @@ func cloneSecondHost(u *siteUser) {
 	u.runs(`weft set "$(cat token)"`)
 }
 
-const socketRisk = "whoever controls the plugin controls the host"
+const socketRisk = "whoever controls the plugin then controls the host"
 
 var swarmNodeCases = []remedyCase{
 	{

@@ -102,7 +102,7 @@ func (p program) readPinHost(ctx context.Context, find func() (string, error), o
 	o.Endpoints = h.Endpoints
 	o.LANs = doctor.PinnableLANs(o.Engine, h.Networks)
 	o.Send = func(ctx context.Context, order ipam.Order) error {
-		return admin.Post(ctx, socket, admin.PathAddress, order, new(string))
+		return p.adviseFor(socket, admin.Post(ctx, socket, admin.PathAddress, order, new(string)))
 	}
 	return nil
 }

@@ -54,7 +54,7 @@ containers keep running, and still get what arrives. A container's drain ends wi
 		for _, e := range list {
 			req := daemon.DrainRequest{Network: e.Network, Endpoint: e.ID, Undo: *undo}
 			if err := admin.Post(ctx, socket, admin.PathDrain, req, new(struct{})); err != nil {
-				return err
+				return p.adviseFor(socket, err)
 			}
 			done := map[bool]string{false: "drained", true: "no longer drained"}[*undo]
 			fmt.Fprintf(&text, "%s: %s on network %s\n", cmp.Or(e.Container, terminal.Short(e.ID)), done, terminal.Short(e.Network))

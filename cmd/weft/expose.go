@@ -41,7 +41,7 @@ with --remove.`,
 		}
 		req.Network = n.ID
 		if err := admin.Post(c.Context(), socket, admin.PathExpose, req, new(struct{})); err != nil {
-			return err
+			return p.adviseFor(socket, err)
 		}
 		done := "this host has no address on " + hoststatus.Title(n) + " any more"
 		if !*remove {

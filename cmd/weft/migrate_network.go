@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // checkNetworkFlag refuses an empty or repeated --network, and the flags that are for a Compose project.
@@ -60,8 +61,24 @@ type moveRequest struct {
 	socket      string // the plugin's admin socket, if it is known
 }
 
-// migrateNetwork moves or updates a network that no Compose project owns.
+// migrateNetwork moves or updates a network that no Compose project owns. Its advice suits the plugin's installation.
 func (p program) migrateNetwork(ctx context.Context, r moveRequest, o migrate.Options, runner steps.Runner) error {
+	var installation remedy.Installation
+	if r.socket != "" {
+		installation = p.installationAt(r.socket, "")
+	}
+	report, err := p.moveNetwork(ctx, r, o, runner)
+	for _, line := range report {
+		p.printMigration([]string{installation.Adapt(line)})
+	}
+	if err != nil {
+		return adaptedError{error: err, installation: installation}
+	}
+	return nil
+}
+
+// moveNetwork shows the plan, asks, and runs it. It returns the lines of the report, also with an error.
+func (p program) moveNetwork(ctx context.Context, r moveRequest, o migrate.Options, runner steps.Runner) ([]string, error) {
 	publish := func(ctx context.Context, words []string) error {
 		_, _, err := p.publishPorts(ctx, func() (string, error) { return r.socket, nil }, words)
 		return err
@@ -78,21 +95,21 @@ func (p program) migrateNetwork(ctx context.Context, r moveRequest, o migrate.Op
 		p.printMigration(strings.Split(compose.Lines, "\n"))
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer plan.Close()
 	p.printMigration(plan.Describe())
 	if plan.Empty() {
-		return nil
+		return nil, nil
 	}
 	if !runner.DryRun {
 		if err := p.confirmGrants(ctx, plan.Grants(), r.yes); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if plan.Opens() && !runner.DryRun {
 		if err := p.confirmOpening(ctx, r.yes); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	question := "Move the network?"
@@ -101,14 +118,12 @@ func (p program) migrateNetwork(ctx context.Context, r moveRequest, o migrate.Op
 	}
 	if !r.yes && !runner.DryRun {
 		if err := p.confirmAction(ctx, question, plan.Verb()+" the network"); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	release := p.outlastInterrupts()
-	report, err := plan.Run(ctx, runner)
-	release()
-	p.printMigration(report)
-	return err
+	defer release()
+	return plan.Run(ctx, runner)
 }
 
 // allNetworks returns the networks of the host's plugins that respond.

@@ -80,7 +80,7 @@ func (p program) networkCreate(find func() (string, error)) *cobra.Command {
 		}
 		command := create.Command{Runner: runner(), Driver: driver.name, HasNames: driver.hasNames, ForSwarm: driver.forSwarm, Survey: driver.survey}
 		command.Service = p.installationAt(driver.socket, "").Service
-		err = p.runCreate(c.Context(), command, request, *forCompose)
+		err = p.adviseFor(driver.socket, p.runCreate(c.Context(), command, request, *forCompose))
 		if errors.As(err, new(create.ArgumentError)) {
 			return usageError{err}
 		}

@@ -33,7 +33,7 @@ func (p program) toggleCommand(find func() (string, error), toggle networkToggle
 				return err
 			}
 			if err := admin.Post(c.Context(), socket, toggle.path, toggle.request(n.ID, on), new(struct{})); err != nil {
-				return err
+				return p.adviseFor(socket, err)
 			}
 			effect := toggle.whenOff
 			if on {

@@ -122,7 +122,7 @@ published. The container may be stopped or removed. Ports of docker run -p are p
 		}
 		var a publish.Answer
 		if err := admin.Post(ctx, socket, admin.PathUnpublish, portsRequest(e, container, words[1:]), &a); err != nil {
-			return err
+			return p.adviseFor(socket, err)
 		}
 		lines := []string{fmt.Sprintf("%s: unpublished %s", container.Name, strings.Join(a.Ports, ", "))}
 		if len(a.Given) > 0 {

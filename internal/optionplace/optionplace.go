@@ -100,16 +100,16 @@ func (p Place) advice(name, value string) string {
 		return fmt.Sprintf("is an option of one container; %suse --network name=NETWORK,driver-opt=%s=%s "+
 			"(Compose: under the service's network, driver_opts)", likelierAdvice[name], name, value)
 	default:
-		return fmt.Sprintf("is a setting of the plugin; %srun: weft set %s=%s "+
-			"(for the systemd service: edit /etc/default/weft)", likelierAdvice[name], name, value)
+		return fmt.Sprintf("is a setting of the plugin; %srun: weft set %s=%s", likelierAdvice[name], name, value)
 	}
 }
 
-// likelierAdvice comes first for the names with which people usually mean something else.
+// likelierAdvice comes first for the names with which people usually mean something else, or that open something.
 var likelierAdvice = map[string]string{
-	"ENCRYPT": "to encrypt one overlay network, use -o encrypted=true; for all new ones, ",
-	"ip":      "give the container --ip (Compose: ipv4_address), or for a swarm's service, ",
-	"mac":     "give the container --mac-address (Compose: mac_address), or for a swarm's service, ",
+	"ENCRYPT":       "to encrypt one overlay network, use -o encrypted=true; for all new ones, ",
+	"FORWARD_GUARD": "off lets this host forward all traffic between its networks; for that, ",
+	"ip":            "give the container --ip (Compose: ipv4_address), or for a swarm's service, ",
+	"mac":           "give the container --mac-address (Compose: mac_address), or for a swarm's service, ",
 }
 
 // plainWord matches what needs no quotes in a shell, and cannot be a token or a URL with a password.

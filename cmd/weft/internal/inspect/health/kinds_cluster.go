@@ -43,7 +43,7 @@ const (
 )
 
 // GrantSocket leads to the command that gives a plugin Docker's socket.
-const GrantSocket = "give the plugin Docker's socket, so that whoever controls the plugin controls the host: "
+const GrantSocket = "give the plugin Docker's socket, although whoever controls the plugin then controls the host: "
 
 const grantSwarmSocket = GrantSocket + "weft set engine.source=/var/run/docker.sock --plugin weft-swarm"
 
@@ -67,7 +67,8 @@ var clusterKinds = map[Code]Kind{
 	HostUnreachable: {
 		Severity: Warning, Title: "a host of the cluster is unreachable", Cuts: true, From: []Code{EtcdUnavailable, HostRefused, PortClosed},
 		Follows: "its containers cannot be reached from this host",
-		Do:      "start the host, weft there, and any VPN between the hosts; or open the port for messages between hosts, 7947 by default and 7948 in a swarm, TCP and UDP, on both hosts",
+		Do: "start that host, its plugin, and any VPN between the hosts; " +
+			"or open the port for messages between hosts, 7947 by default and 7948 in a swarm, TCP and UDP, on both hosts",
 	},
 	HostRefused: {
 		Severity: Warning, Title: "a host has not fully joined the cluster", Cuts: true, From: []Code{PortClosed},
