@@ -20,7 +20,7 @@ var WeftCommands = []string{
 // commandStarts has a pattern for the first words of each command that advice may have. Programs whose names are also
 // words of a sentence, such as weft and ufw, are followed by their subcommands.
 var commandStarts = []string{
-	`weft (?:` + strings.Join(WeftCommands, "|") + `)\b`,
+	`(?:weft-plugin/)?weft (?:` + strings.Join(WeftCommands, "|") + `)\b`,
 	`(?:sudo|docker|docker-compose|systemctl|timedatectl|modprobe|ethtool|tailscale) [a-z-]`,
 	`(?:cd|cp|mv|rm|mkdir|printf|sed|nsenter) ['/-]`,
 	`ssh \S+@`,

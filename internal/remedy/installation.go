@@ -22,18 +22,35 @@ const SocketRisk = "but whoever controls the plugin then controls the host"
 
 // Adapt rewrites the commands in a text for the installation. Those that already name a plugin stay as they are.
 func (in Installation) Adapt(text string) string {
-	text = managingCommand.ReplaceAllStringFunc(text, func(match string) string {
-		m := parseMention(match)
-		switch {
-		case strings.Contains(m.args, " --plugin "):
-			return match
-		case in.Service:
-			return m.forService()
+	for _, match := range slices.Backward(managingCommand.FindAllStringIndex(text, -1)) {
+		if start, end := match[0], match[1]; !isQuotedArgument(text, start) {
+			text = text[:start] + in.adaptMention(text[start:end]) + text[end:]
 		}
-		m.args = m.argsFor(strings.TrimSuffix(in.Plugin, ":latest"))
-		return m.String()
-	})
+	}
 	return in.withInstance(text)
+}
+
+func (in Installation) adaptMention(text string) string {
+	m := parseMention(text)
+	switch {
+	case strings.Contains(m.args, " --plugin "):
+		return text
+	case in.Service:
+		return m.forService()
+	}
+	m.args = m.argsFor(strings.TrimSuffix(in.Plugin, ":latest"))
+	return m.String()
+}
+
+// isQuotedArgument reports whether a place in a text is within the shell's quotes in a command, as in a user's path.
+func isQuotedArgument(text string, offset int) bool {
+	for _, span := range CommandSpans(text) {
+		if span.Start <= offset && offset < span.End {
+			before := strings.ReplaceAll(text[span.Start:offset], `'\''`, "")
+			return strings.Count(before, "'")%2 == 1
+		}
+	}
+	return false
 }
 
 // argument matches a flag or a setting of weft set and weft install, without the punctuation that may follow it.

@@ -31,6 +31,7 @@ func TestAdviceSuitsTheInstallation(t *testing.T) {
 		{lab, `printf '%s\n' 'a | b' | weft policy set 1a -`, `printf '%s\n' 'a | b' | weft policy set 1a - --instance lab`},
 		{lab, "here: weft cluster join TOKEN; see", "here: weft cluster join TOKEN --plugin lab; see"},
 		{service, "here: weft cluster join TOKEN", "here: add the token's line to /etc/default/weft" + restart},
+		{lab, `cd '/it'\''s my weft set dir' && docker compose up`, `cd '/it'\''s my weft set dir' && docker compose up`},
 		{lab, "weft sets none, and weft installs nothing", "weft sets none, and weft installs nothing"},
 		{service, "type sudo weft set --restart", "type sudo systemctl restart weft"},
 		{service, "there: docker plugin enable weft", "there: systemctl start weft"},
