@@ -60,6 +60,7 @@ func TestNetworkUpdateEndsWithContainersRunning(t *testing.T) {
 		{"refused before anything stops", updateIsRefusedBeforeStop},
 		{"a unit removes its project", updateOutlivesComposeDown},
 		{"an app needs its database", updateStartsAppAfterDatabase},
+		{"an owner restarts by itself", updateRestartsSidecarAfterItsOwner},
 		{"a rollback names what is down", rollbackNamesDownContainers},
 		{"a rollback cannot connect one", rollbackStartsOthersIfOneCannotConnect},
 		{"a repeated update names what has gone", repeatedUpdateNamesRemovedMember},
@@ -137,6 +138,15 @@ func updateStartsAppAfterDatabase(t *testing.T, h sharedHost) {
 	h.wantJobRanOnce(t, out)
 }
 
+func updateRestartsSidecarAfterItsOwner(t *testing.T, h sharedHost) {
+	t.Helper()
+	h.e.WeftNetwork(t, "shop")
+	h.e.Run(t, "vpn", "--network", "shop")
+	h.docker(t, "run -d --name side --network container:vpn "+harness.Image+" /probe serve tcp:81")
+	sharedHost{h.intercepting(t, `"start "*`, `docker "$@" && docker restart vpn; exit`)}.weft(t, "network update shop -y -o mtu=1400")
+	h.e.Sees(t, h.e.Machine, h.e.Address(t, "vpn", "shop")+":81", "vpn")
+}
+
 func (h sharedHost) wantJobRanOnce(t *testing.T, out string) {
 	t.Helper()
 	if runs, err := os.ReadFile(filepath.Join(h.dir, "finish")); string(runs) != "run\n" {
@@ -151,15 +161,16 @@ func rollbackNamesDownContainers(t *testing.T, h sharedHost) {
 	t.Helper()
 	h.e.WeftNetwork(t, "shop")
 	h.e.Run(t, "db", "--network", "shop")
-	h.runScripted(t, "app", "[ ! -e /data/broken ] || exit 3")
+	h.runScripted(t, "app", "if [ -e /data/broken ]; then until [ -e /data/fail ]; do sleep 0.1; done; exit 3; fi")
 	h.e.Sees(t, h.e.Machine, h.e.Address(t, "app", "shop")+":80", "app")
 	h.runScripted(t, "job", "if [ -e /data/finish ]; then echo run >>/data/finish; exit 0; fi")
 	h.e.Sees(t, h.e.Machine, h.e.Address(t, "job", "shop")+":80", "job")
+	h.docker(t, "run -d --name side --network container:app "+harness.Image+" /probe serve tcp:81")
 	h.write(t, "broken", "")
 	h.write(t, "finish", "")
 
-	// The wrapper lets each start return only when the two have ended, however slow the machine is.
-	waiting := sharedHost{h.intercepting(t, `"start "*`, `docker "$@" && docker wait app job >/dev/null; exit`)}
+	// app fails only after its sidecar has started, and each start returns only then, however slow the machine is.
+	waiting := sharedHost{h.intercepting(t, `"start "*`, `rm -f fail; docker "$@" && touch fail && docker wait app job >/dev/null; exit`)}
 	out := waiting.weft(t, "network update shop -y -o mtu=1400 --wait 1s", "is as it was", "exit status 1")
 	h.wantRunning(t, "db")
 	h.wantJobRanOnce(t, out)
@@ -171,7 +182,7 @@ func rollbackNamesDownContainers(t *testing.T, h sharedHost) {
 		t.Fatal(err)
 	}
 	h.pasteCommands(t, advice)
-	h.wantRunning(t, "app")
+	h.e.Sees(t, h.e.Machine, h.e.Address(t, "app", "shop")+":81", "app")
 }
 
 func rollbackStartsOthersIfOneCannotConnect(t *testing.T, h sharedHost) {

@@ -210,7 +210,7 @@ func TestNetworkUpdateAdviceChangesComposeNetwork(t *testing.T) {
 	h.weft(t, reserve)
 	h.weft(t, "publish db 8082:80")
 
-	out := h.weft(t, "network update shop -y -o mtu=1400", reserve, "repeat weft publish", "exit status 1")
+	out := h.weft(t, "network update shop -y -o mtu=1400", reserve, "repeat `weft publish`", "exit status 1")
 	lines, _, _ := strings.Cut(out, "# Afterwards")
 	if strings.Contains(lines, "# Replace shop below") { // Compose 1
 		lines = strings.Replace(lines, "  shop:\n", "  default:\n", 1)

@@ -17,24 +17,40 @@ func (p *Plan) askPlugin(ctx context.Context) error {
 	if p.options.Undo || p.options.Socket == "" {
 		return nil
 	}
-	err := p.checkWithPlugin(ctx, p.move.To)
-	if err == nil {
-		return nil
+	id, err := p.presentID(ctx)
+	if id == "" { // An earlier run has removed the network, so there is nothing to lose.
+		return err
 	}
-	if !p.resumed {
+	if p.resumed {
+		return p.askPluginAfterKill(ctx, id)
+	}
+	if err := p.checkWithPlugin(ctx, id, p.move.To); err != nil {
 		return fmt.Errorf("network %s: the plugin would refuse the new network, so nothing was changed: %w", p.name(), err)
 	}
-	if !p.Updates() || p.checkWithPlugin(ctx, p.move.From) == nil { // The rollback brings the containers back.
+	return nil
+}
+
+// askPluginAfterKill refuses a repeated update only if its rollback would fail too, since the containers may be down.
+func (p *Plan) askPluginAfterKill(ctx context.Context, id string) error {
+	if !p.Updates() {
 		return nil
+	}
+	latest, err := p.latestState(ctx, id)
+	if latest == nil {
+		return err
+	}
+	for _, n := range []network{p.move.From, p.move.To} {
+		n = n.successor()
+		handover.SetOptions(n.Options, latest.Overrides) // The plugin refuses a policy that another host has replaced.
+		if err = p.checkWithPlugin(ctx, id, n); err == nil {
+			return nil
+		}
 	}
 	return fmt.Errorf("network %s: the plugin would refuse both the new and the earlier network, so the update stays unfinished: %w", p.name(), err)
 }
 
-func (p *Plan) checkWithPlugin(ctx context.Context, n network) error {
-	id, err := p.presentID(ctx)
-	if err != nil {
-		return err
-	}
+// checkWithPlugin asks whether n could replace the network with that ID.
+func (p *Plan) checkWithPlugin(ctx context.Context, id string, n network) error {
 	req := handover.CheckRequest{
 		Predecessor: id, Options: n.Options, Internal: n.Internal, Subnets: n.subnetsToCheck(),
 		OwnIPAM: samePlugin(n.IPAM.Driver, n.Driver), Docker: p.dockerMajor(),
@@ -45,7 +61,7 @@ func (p *Plan) checkWithPlugin(ctx context.Context, n network) error {
 	if !p.Updates() {
 		req.Bridge = p.move.From.compared().BridgeName()
 	}
-	err = p.postCheck(ctx, req)
+	err := p.postCheck(ctx, req)
 	if err == nil || req.Bridge == "" || req.Bridge != n.Options[record.OptionBridgeName] {
 		return err
 	}

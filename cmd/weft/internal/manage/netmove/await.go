@@ -13,14 +13,19 @@ import (
 	"github.com/weftnet/weft/internal/supervise"
 )
 
-// quietRounds is how many rounds of probes pass before the user is told about the wait.
-const quietRounds = 5
+const (
+	// steadyRounds is how many rounds of probes must pass in a row. A program needs a moment to find that it cannot run.
+	steadyRounds = 3
+	// quietRounds is how many rounds pass before the user is told about the wait.
+	quietRounds = 6
+)
 
 // awaitMembers waits until the probes pass. All members start at once, so a program may end because its database is not
 // ready yet. Such members are started again once the others are healthy, and once more when the wait has expired.
 func (p *Plan) awaitMembers(ctx context.Context, runner steps.Runner, n network) (healthPending bool, err error) {
 	tries := restartTries{limit: len(p.move.Members)}
 	deadline := time.Now().Add(p.options.Wait)
+	passed := 0
 	for round := 1; supervise.Sleep(ctx, compare.ProbeInterval); round++ {
 		if round == quietRounds {
 			_, _ = fmt.Fprintf(runner.Out, "Waiting up to %v for the containers to run, be healthy, and answer as before.\n", p.options.Wait)
@@ -30,29 +35,41 @@ func (p *Plan) awaitMembers(ctx context.Context, runner steps.Runner, n network)
 		}
 		expired := time.Now().After(deadline)
 		failed := p.failedMembers()
+		passed++
 		switch {
 		case len(failed) == 0:
+			restarted := p.restartCutOffSidecars(ctx, runner)
 			healthPending, err = p.runProbes(ctx, p.move.Probes, expired)
-			if err == nil || expired {
+			if err != nil || restarted {
+				passed = 0
+			}
+			if expired || passed == steadyRounds || len(p.move.running()) == 0 {
 				return healthPending, err
 			}
+			continue
 		case tries.areExhausted(failed, expired):
 			return false, p.failure(failed[0])
 		case expired || tries.isNew(failed) && p.othersAreReady(ctx):
 			tries.add(failed, expired)
-			if err := p.startAgain(ctx, runner, n, failed); err != nil {
+			if err := runner.Run(ctx, p.startSteps(n, failed)...); err != nil {
 				return false, err
 			}
 			deadline = time.Now().Add(p.options.Wait)
 		}
+		passed = 0
 	}
 	return false, fmt.Errorf("the check was %w", steps.Interrupted(ctx))
 }
 
+// runProbes runs the probes, except those of a member that somebody has paused.
 func (p *Plan) runProbes(ctx context.Context, probes []compare.Probe, expired bool) (healthPending bool, err error) {
 	var containers []engine.Container
 	for _, m := range p.move.Members {
-		containers = append(containers, p.lastSeen[m.ID])
+		c := p.lastSeen[m.ID]
+		containers = append(containers, c)
+		if c.State.Paused {
+			probes = slices.DeleteFunc(slices.Clone(probes), func(probe compare.Probe) bool { return probe.Replica == m.Name })
+		}
 	}
 	return p.options.RunProbes(ctx, probes, containers, expired)
 }
@@ -69,24 +86,6 @@ func (p *Plan) othersAreReady(ctx context.Context) bool {
 	})
 	_, err := p.runProbes(ctx, probes, false)
 	return err == nil
-}
-
-// startAgain starts failed members. It restarts those that run in their network namespaces, which are new afterwards.
-func (p *Plan) startAgain(ctx context.Context, runner steps.Runner, n network, failed []member) error {
-	owners := slices.Clone(failed)
-	restart := []string{"restart"}
-	for _, m := range p.toRestart() { // An owner comes before those that share its namespace.
-		isOwner := func(owner member) bool { return p.lastSeen[m.ID].SharesNetworkOf(p.lastSeen[owner.ID]) }
-		if p.runs(m) && slices.ContainsFunc(owners, isOwner) {
-			owners = append(owners, m)
-			restart = append(restart, m.Name)
-		}
-	}
-	if err := runner.Run(ctx, p.startSteps(n, failed)...); err != nil || len(restart) == 1 {
-		return err
-	}
-	_ = runner.Run(ctx, p.options.Docker.Step(restart...)) // The next round finds those that have failed.
-	return nil
 }
 
 func (p *Plan) failure(m member) error {

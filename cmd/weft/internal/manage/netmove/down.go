@@ -41,7 +41,12 @@ func (p *Plan) describeDown(ctx context.Context) string {
 			clauses = append(clauses, fmt.Sprintf("%s keeps restarting; to see why, type: docker logs %[1]s", m.Name))
 		}
 	}
-	return strings.Join(append(clauses, p.describeFailed(ctx)...), "; ")
+	clauses = append(clauses, p.describeFailed(ctx)...)
+	if names := namesOf(p.cutOffSidecars()); len(names) > 0 {
+		clauses = append(clauses, fmt.Sprintf("%s had the network of a container that has stopped since; once that runs, type: %s",
+			strings.Join(names, ", "), steps.Line("docker restart", names...)))
+	}
+	return strings.Join(clauses, "; ")
 }
 
 // describeEnded describes a member that has finished or was removed, unless a container of its name runs.
