@@ -163,7 +163,7 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 		}
 	}
 
-	p.migrate(t, "", "Files outside volumes are lost", "docker ps will not", "add --yes", "exit status 1")
+	p.migrate(t, "", "Files outside volumes are lost", "`docker ps` will not", "add --yes", "exit status 1")
 	p.migrate(t, "--dry-run", "+ docker network rm shop_default", "<nil>")
 	check("bridge", "compose.yaml")
 
