@@ -21,6 +21,8 @@ func TestContainerOfRemovedNetworkIsReconnectedOnlyIfThatWorks(t *testing.T) {
 	}{
 		"not started since": {func(*Facts, *engine.Container) {}, []string{reconnect}},
 		"start failed":      {func(_ *Facts, c *engine.Container) { c.State.Error = "not found" }, []string{reconnect + " && docker start web"}},
+		"repeated alias": {func(_ *Facts, c *engine.Container) { c.Endpoints[0].Aliases = []string{"app", "app"} },
+			[]string{strings.Replace(reconnect, "10.0.0.5", "10.0.0.5 --alias app", 1)}},
 		"given up":          {func(_ *Facts, c *engine.Container) { c.HostConfig.RestartPolicy.Name = "no" }, nil},
 		"named by ID":       {func(_ *Facts, c *engine.Container) { c.HostConfig.NetworkMode = removedID }, []string{recreate}},
 		"fixed MAC":         {func(_ *Facts, c *engine.Container) { c.Endpoints[0].FixedMAC = "02:00:00:00:00:05" }, []string{recreate}},
