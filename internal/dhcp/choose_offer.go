@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weftnet/weft/internal/clock"
@@ -125,7 +126,7 @@ func (x *exchange) ignore(l Lease, why string) {
 
 func (x *exchange) refusal(what string, by Lease, reason string) error {
 	if reason != "" {
-		reason = ": " + reason
+		reason = ": " + strings.ReplaceAll(reason, ";", ",") // What follows a semicolon would pass for weft's advice.
 	}
 	return &refusalError{fmt.Errorf("%s on %s is %w %s%s", what, x.link, ErrRefused, by.server(), reason), by}
 }
