@@ -29,7 +29,7 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 	{
 		finding: "ipam-options-dropped", when: "and the file asks for DHCP",
 		setUp: inOrder(needsCompose2, composeUp(composeLAN(", options: {dhcp: lan0}")), hasWarning("ipam-options-dropped")),
-		says:  []string{"`net: {external: true, name: shop_net_dhcp}`", "keep only their volumes"},
+		says:  []string{"`net: {external: true, name: shop_net_dhcp}`", "except those in volumes"},
 		first: shell("sed -i 's/^  net: .*/  net: {external: true, name: shop_net_dhcp}/' docker-compose.yml"),
 		types: []string{"docker network create"},
 		check: inOrder(webHasLease("shop_net_dhcp"), lanReachesWeb("shop_net_dhcp")),

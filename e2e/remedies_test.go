@@ -15,7 +15,7 @@ import (
 
 // remedySites is the table of TestPrintedRemediesCureTheirFaults. Codes without a case are listed in
 // testdata/remedies-not-typed.txt.
-var remedySites = slices.Concat(pluginRemedies, containerRemedies, hostRemedies, lanRemedies, clusterRemedies, explainRemedies)
+var remedySites = slices.Concat(pluginRemedies, containerRemedies, hostRemedies, lanRemedies, clusterRemedies, explainRemedies, mistakeRemedies)
 
 // remedySite has cases that run one after the other on the same hosts.
 type remedySite struct {

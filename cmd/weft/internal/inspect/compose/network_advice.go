@@ -63,14 +63,18 @@ func FlagsAsYAML(clause string) string {
 	return strings.ReplaceAll(clause, " --mac-address", " `mac_address: ADDRESS` in its service")
 }
 
+// SaveFiles is the warning before a command that creates containers again.
+const SaveFiles = saveFilesExcept + "volumes)"
+
+const saveFilesExcept = "save what you need (recreating deletes the containers' files, except those in "
+
 // RecreateAdvice says how to apply a change of a network. It avoids down, which detaches anonymous
 // volumes, if Compose is known to replace a changed network by itself.
 func RecreateAdvice(version string) string {
 	if atLeast(version, 2, 40, 0) {
-		return "save the files that containers have outside of volumes, which will be deleted, then run docker compose up -d --force-recreate"
+		return SaveFiles + ", then run docker compose up -d --force-recreate"
 	}
-	return fmt.Sprintf("save the files that containers have in anonymous volumes or outside of volumes, which will be deleted, "+
-		"then run %s down && %[1]s up -d", Program(version))
+	return fmt.Sprintf("%snamed volumes), then run %s down && %[2]s up -d", saveFilesExcept, Program(version))
 }
 
 // Program returns the command of a version of Compose.

@@ -18,10 +18,10 @@ func TestNetworkAdviceHasYAMLForFlags(t *testing.T) {
 		{"--ipam-driver weft:latest --ipam-opt dhcp=eth0", "5.5.1", "{driver: \"weft:latest\", options: {dhcp: \"eth0\"}}`; edit"},
 		{"--ipam-opt dhcp=eth0", "2.40.3", "`external: true`"},
 		{"--ipv6", "2.40.3", "run docker compose up -d --force-recreate"},
-		{"--ipv6", "2.40.3", "outside of volumes, which will be deleted"},
+		{"--ipv6", "2.40.3", "deletes the containers' files, except those in volumes"},
 		{"--ipv6", "2.26.1", "run docker compose down"},
 		{"--ipv6", "1.29.2", "run docker-compose down"},
-		{"--ipv6", "2.26.1", "anonymous volumes"},
+		{"--ipv6", "2.26.1", "except those in named volumes"},
 		{"--mac-address", "2.40.3", "`mac_address: ADDRESS` in its service"},
 		{"--ipv6", "", "with --ipv6"},
 	} {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
 	"github.com/weftnet/weft/internal/engine"
@@ -114,14 +115,14 @@ func (f Facts) repairAdvice(p Project) string {
 }
 
 // recreateLead precedes a command that creates containers again.
-const recreateLead = "save the files that containers have outside of volumes, which will be deleted, then type: "
+const recreateLead = compose.SaveFiles + ", then type: "
 
 // recreateAdvice has the command that recreates the services of the affected containers. It includes their sidecars,
 // which would stay in the old network namespaces.
 func (f Facts) recreateAdvice(p Project, isAffected func(engine.Container) bool) string {
 	var services []string
 	for _, c := range f.Engine.Containers {
-		if owner, found := f.namespaceOwner(c); found && c.Project.Name == p.Name && isAffected(owner) {
+		if owner, found := explain.NamespaceOwner(f.Engine, c); found && c.Project.Name == p.Name && isAffected(owner) {
 			services = append(services, c.Service)
 		}
 	}

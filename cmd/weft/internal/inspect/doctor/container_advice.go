@@ -10,13 +10,11 @@ import (
 )
 
 // containerAdvice returns the remedy of a plugin's finding, with what only the engine knows about containers.
-func (f Facts) containerAdvice(p Plugin, x health.Finding) string {
+func (f Facts) containerAdvice(x health.Finding) string {
 	name := f.container(x.ID)
 	switch {
 	case x.Code == health.WayOutMissing:
-		if gateway := f.stoppedGateway(p, x.ID); gateway != "" {
-			return "docker start " + gateway
-		}
+		return f.missingGatewayAdvice(x)
 	case name == "":
 	case x.Code == health.PortWithheld:
 		return strings.ReplaceAll(x.Do, " CONTAINER ", " "+name+" ")

@@ -25,7 +25,7 @@ func (f *Facts) ReadContainerFaults(ctx context.Context) error {
 	f.faults = map[string]explain.Faults{}
 	f.autoRemove = map[string]bool{}
 	for _, c := range f.Engine.Containers {
-		if !hasProcess(c) || !f.dependsOnWeft(c) {
+		if !explain.HasProcess(c) || !f.dependsOnWeft(c) {
 			continue
 		}
 		if err := f.readFaultsOf(ctx, src, c); err != nil && !errors.Is(err, engine.ErrNotFound) {
@@ -44,11 +44,11 @@ func (f *Facts) readFaultsOf(ctx context.Context, src explain.Sources, c engine.
 	if details.State.Paused || details.State.Pid == 0 {
 		return nil
 	}
-	if !isSidecar(c) {
+	if !explain.IsSidecar(c) {
 		f.faults[c.ID], err = explain.CheckContainer(ctx, src, details)
 		return err
 	}
-	stranded, err := f.isStranded(ctx, details)
+	stranded, err := explain.IsStranded(ctx, f.Engine, details)
 	if stranded {
 		f.strandedSidecars = append(f.strandedSidecars, c)
 	}

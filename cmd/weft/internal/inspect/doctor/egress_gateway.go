@@ -2,9 +2,9 @@ package doctor
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -41,6 +41,10 @@ func checkEgressGateways(f Facts) (list []health.Finding) {
 				if behind[in.ID] && !closed[out.Network] {
 					finding := health.WayOutBypassed.Of("container "+c.Name, "it is on network %s besides %s", out.NetworkName, in.NetworkName).About(out.ID)
 					finding.Do = f.bypassAdvice(c, out.NetworkName)
+					if f.gatewayUnknown(in.Network) {
+						finding = finding.Doing("first give network %s its egress gateway back, and run `weft doctor` again; "+
+							"if %s is that gateway, it needs both networks", in.NetworkName, c.Name)
+					}
 					list = append(list, finding)
 				}
 			}
@@ -68,22 +72,17 @@ func (f Facts) bypassAdvice(c engine.Container, network string) string {
 	return advice + "; " + compose.NetworkAdvice(internal, f.Engine.ComposeVersions()[network])
 }
 
-// stoppedGateway returns the name of a stopped container that is a network's egress gateway when it runs, or "".
-func (f Facts) stoppedGateway(p Plugin, networkID string) string {
-	at := slices.IndexFunc(p.Networks, func(n status.Network) bool { return n.ID == networkID })
-	if at < 0 || f.Engine == nil {
-		return ""
+// missingGatewayAdvice says how the network of a plugin's finding gets its egress gateway back.
+func (f Facts) missingGatewayAdvice(x health.Finding) string {
+	if f.Engine == nil {
+		return x.Do
 	}
-	kind, name, _ := strings.Cut(p.Networks[at].Options["egress"], ":")
-	for _, listed := range f.Engine.Containers {
-		c := f.Stopped[listed.ID]
-		isGateway := func(e engine.Endpoint) bool {
-			inGroup := slices.Contains(strings.Split(e.DriverOpts["group"], ","), name)
-			return e.Network == networkID && (kind == "group" && inGroup || kind == "container" && c.Name == name)
-		}
-		if !c.State.Running && !remedy.IsTask(c.Name) && slices.ContainsFunc(c.Endpoints, isGateway) {
-			return c.Name
-		}
-	}
-	return ""
+	return explain.MissingGatewayAdvice(f.Engine, f.statusOf(engine.Network{ID: x.ID}), f.Stopped)
+}
+
+// gatewayUnknown reports whether a network lacks its egress gateway, and no stopped container is that. A container that
+// seems to bypass the gateway may then be the gateway itself, under another name or without its group.
+func (f Facts) gatewayUnknown(networkID string) bool {
+	n := f.statusOf(engine.Network{ID: networkID})
+	return n.WayOutMissing && explain.StoppedGateway(f.Engine, n, f.Stopped) == ""
 }

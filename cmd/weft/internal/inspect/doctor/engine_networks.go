@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/driver/status"
@@ -80,7 +81,7 @@ func checkUnknownContainers(f Facts) (list []health.Finding) {
 			for _, e := range c.Endpoints {
 				hasNetwork := slices.ContainsFunc(p.Networks, func(n status.Network) bool { return n.ID == e.Network })
 				hasEndpoint := slices.ContainsFunc(p.Endpoints, func(o status.Endpoint) bool { return o.ID == e.ID })
-				if hasProcess(c) && e.ID != "" && hasNetwork && !hasEndpoint {
+				if explain.HasProcess(c) && e.ID != "" && hasNetwork && !hasEndpoint {
 					list = append(list, health.ContainerUnknown.Of("container "+c.Name, "on network %s", e.NetworkName).About(e.ID))
 				}
 			}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
@@ -114,7 +115,7 @@ func checkDetachedContainers(f Facts) (list []health.Finding) {
 	}
 	for _, c := range f.Engine.Containers {
 		network, lost := f.lostNetwork(c)
-		endedTask := remedy.IsTask(c.Name) && !hasProcess(c)
+		endedTask := remedy.IsTask(c.Name) && !explain.HasProcess(c)
 		if !lost || endedTask || f.repairedWithProject(c) {
 			continue
 		}
@@ -144,13 +145,16 @@ func checkFailedStarts(f Facts) (list []health.Finding) {
 		return nil
 	}
 	for _, c := range f.Engine.Containers {
-		owner, found := f.namespaceOwner(c)
+		owner, found := explain.NamespaceOwner(f.Engine, c)
 		startsWithOwner := found && c.SharesNetworkOf(owner) && f.startFailed(owner)
 		if !f.startFailed(c) || startsWithOwner {
 			continue
 		}
 		finding := health.StartFailed.Of("container "+c.Name, "%s", f.Stopped[c.ID].State.Error).About(c.ID)
 		finding.Do = f.startAdvice(c)
+		if problem, cure := f.splitStartError(c); cure != "" && strings.HasPrefix(finding.Do, cure) {
+			finding.Detail = problem
+		}
 		if _, lost := f.lostNetwork(c); !lost && f.failedAtJoin(c) {
 			finding.Follows += "; if `docker inspect " + c.Name + "` lacks one of its networks, connect it to that first"
 		}
@@ -173,8 +177,9 @@ func (f Facts) startAdvice(c engine.Container) string {
 	if network, lost := f.lostNetwork(c); lost {
 		command = connectCommand(network, c) + " && " + command
 	}
-	if isSidecar(c) {
-		command = f.afterOwner(c, command)
+	if explain.IsSidecar(c) {
+		owner, _ := explain.NamespaceOwner(f.Engine, c)
+		command = explain.AfterOwner(c.Name, owner, command)
 	}
 	const portIsFree = "once the host's port is free: "
 	switch message := stopped.State.Error; {
@@ -185,7 +190,34 @@ func (f Facts) startAdvice(c engine.Container) string {
 	case !f.causedByWeft(message): // The user may have given the container up.
 		return ifWanted + command
 	}
+	if _, cure := f.splitStartError(c); cure != "" {
+		return cure + "; then: " + command
+	}
 	return command
+}
+
+// splitStartError divides the error of a container's last start into the problem and weft's own remedy. That is empty
+// unless it has a command of weft.
+func (f Facts) splitStartError(c engine.Container) (problem, cure string) {
+	message := f.Stopped[c.ID].State.Error
+	if !f.causedByWeft(message) {
+		return message, ""
+	}
+	clauses := strings.Split(message, "; ")
+	problem = clauses[0]
+	var advice []string
+	for _, clause := range clauses[1:] {
+		if strings.Contains(clause, "docker start") { // The start comes last, with the names.
+			problem += "; " + clause
+		} else {
+			advice = append(advice, strings.ReplaceAll(clause, " CONTAINER ", " "+c.Name+" "))
+		}
+	}
+	cure = strings.Join(advice, "; ")
+	if !slices.ContainsFunc(remedy.Commands(cure), func(command string) bool { return strings.HasPrefix(command, "weft ") }) {
+		return message, ""
+	}
+	return problem, cure
 }
 
 // checkCrashes finds containers with a restart policy that are down because their program fails.

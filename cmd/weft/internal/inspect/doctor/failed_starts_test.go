@@ -68,3 +68,16 @@ func failedContainer(message string, restarts bool) (c engine.Container) {
 	}
 	return c
 }
+
+func TestRemedyOfStartErrorPrecedesTheStart(t *testing.T) {
+	const refused = "IpamDriver.RequestAddress: refused"
+	for message, want := range map[string]string{
+		refused + "; run `weft address reserve CONTAINER 10.0.0.5 MAC`":             "run `weft address reserve web 10.0.0.5 MAC`; then: docker start web",
+		refused + "; run `docker start` later; or `weft address release --removed`": "or `weft address release --removed`; then: docker start web",
+		"no such file; run `weft uninstall`":                                        ifWanted + "docker start web",
+	} {
+		f := factsWithContainers(listedContainer("web", "exited", "bridge"))
+		f.Stopped = map[string]engine.Container{"web": failedContainer(message, true)}
+		wantAdvice(t, checkFailedStarts(f), want)
+	}
+}

@@ -76,8 +76,8 @@ func (f Facts) droppedDHCPFinding(project Project, n engine.Network) health.Find
 	if missing := settingsToAdd(project, n); len(missing) > 0 {
 		preparation += ", and add " + strings.Join(missing, " and ") + " to the first command"
 	}
-	return finding.Doing("%s; then replace the network and the containers, which keep only their volumes: %s",
-		preparation, strings.Join(commands, " && "))
+	return finding.Doing("%s; %s, then replace the network and the containers: %s",
+		preparation, compose.SaveFiles, strings.Join(commands, " && "))
 }
 
 // settingsToAdd names the settings of a project's network that the command for its replacement lacks. The options in the

@@ -37,7 +37,7 @@ func checkPlugins(f Facts) (list []health.Finding) {
 				if name := f.containerAt(x.ID); name != "" && (x.Code == health.LeaseRefused || x.Code == health.LeaseTrouble) {
 					x.Subject = "address " + x.ID + " of " + name
 				}
-				x.Do = f.containerAdvice(p, x)
+				x.Do = f.containerAdvice(x)
 				list = append(list, x)
 			}
 			continue

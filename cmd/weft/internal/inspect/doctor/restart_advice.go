@@ -3,6 +3,7 @@ package doctor
 import (
 	"slices"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/remedy"
 )
@@ -26,7 +27,7 @@ func (f Facts) isUninspected(name string) bool {
 	if _, known := f.autoRemove[name]; known || f.Engine == nil {
 		return false
 	}
-	return slices.ContainsFunc(f.Engine.Containers, func(o engine.Container) bool { return o.Name == name && hasProcess(o) })
+	return slices.ContainsFunc(f.Engine.Containers, func(o engine.Container) bool { return o.Name == name && explain.HasProcess(o) })
 }
 
 // restartOrder returns a container's name, and then those of its running sidecars. It omits these if no docker restart
@@ -37,7 +38,7 @@ func (f Facts) restartOrder(name string) []string {
 		return names
 	}
 	for _, c := range slices.Backward(f.Engine.Containers) { // The oldest is last, and a sidecar may have a sidecar.
-		if owner, found := f.namespaceOwner(c); found && isSidecar(c) && owner.Name == name && c.State.Status == "running" {
+		if owner, found := explain.NamespaceOwner(f.Engine, c); found && explain.IsSidecar(c) && owner.Name == name && c.State.Status == "running" {
 			names = append(names, c.Name)
 		}
 	}

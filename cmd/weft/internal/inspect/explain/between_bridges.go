@@ -73,7 +73,8 @@ func (w *pathCheck) sharedPolicyCause(chain string) (cause, bool) {
 	target, _ := w.publishedTarget()
 	return cause{Policy, from.NetworkName,
 		fmt.Sprintf("the policy of network %s, which has %s too, does not allow it", from.NetworkName, w.publisher.Name),
-		fmt.Sprintf("weft policy test %s %s %s %d; %s", w.From.Name, addr, w.proto(), target.Port(), w.policyTestCommand())}, true
+		fmt.Sprintf("weft policy test %s %s %s %d; %s; %s; then connect to %s", w.From.Name, addr, w.proto(), target.Port(), w.policyTestCommand(),
+			w.allowRuleAdvice(from.NetworkName, Side{Kind: Address, Addr: addr}, target.Port()), netip.AddrPortFrom(addr, target.Port()))}, true
 }
 
 // noteKeptSource names masquerade_bridges if the publisher sees another source than on a bridge of Docker's. No probe

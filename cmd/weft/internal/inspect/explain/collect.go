@@ -167,6 +167,7 @@ func (c *collector) open(ctx context.Context, e *engine.Engine, s *Side, contain
 	}
 	s.autoRemove = details.HostConfig.AutoRemove
 	s.publishes = publishesPorts(details)
+	s.stranded = strandedCause(ctx, e, *container)
 	p, err := nettrace.Of(details.State.Pid)
 	if err == nil && p.Same(c.here) {
 		s.Kind = ThisHost // the container uses the host's network

@@ -120,15 +120,19 @@ func (f *Facts) isInternal(e engine.Endpoint) bool {
 	return own.Internal || f.engineNetwork(e).Internal
 }
 
-// outerEndpointsFirst returns a side's endpoints with those of internal networks last.
+// outerEndpointsFirst returns a side's endpoints with those of internal networks last. Of these, the ones without an
+// address of this host come last.
 func (f *Facts) outerEndpointsFirst(s Side) []engine.Endpoint {
-	var outer, inner []engine.Endpoint
+	var outer, inner, isolated []engine.Endpoint
 	for _, e := range s.Endpoints {
-		if f.isInternal(e) {
-			inner = append(inner, e)
-		} else {
+		switch {
+		case !f.isInternal(e):
 			outer = append(outer, e)
+		case f.optionWithoutHostAddress(e, false) == "":
+			inner = append(inner, e)
+		default:
+			isolated = append(isolated, e)
 		}
 	}
-	return append(outer, inner...)
+	return slices.Concat(outer, inner, isolated)
 }

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -63,7 +64,12 @@ func (w *pathCheck) closedByGateway(code health.Code) (c cause, ok bool) {
 func (c *collector) openGateway(ctx context.Context, e *engine.Engine) error {
 	from, option := c.gatewayOption()
 	i := slices.IndexFunc(c.Endpoints, func(x status.Endpoint) bool { return x.WayOut && x.Network == from.Network && x.State == "up" })
-	if option == "" || i < 0 || len(c.Endpoints[i].Addrs) == 0 {
+	if option == "" {
+		return nil
+	}
+	if i < 0 || len(c.Endpoints[i].Addrs) == 0 {
+		n, _ := c.network(from.Network)
+		c.gatewayAdvice = MissingGatewayAdvice(e, n, inspectStopped(ctx, e, n.ID))
 		return nil
 	}
 	side, container, err := resolveSide(e, c.Endpoints[i].Addrs[0].Addr().String())
@@ -89,7 +95,7 @@ func (w *pathCheck) checkGateway() {
 		n, _ := w.network(from.Network)
 		w.block("host", cause{NoWayOut, from.NetworkName,
 			fmt.Sprintf("network %s has egress=%s, and no such container runs on it, so outbound traffic is blocked", from.NetworkName, option),
-			n.WayOutRemedy()})
+			cmp.Or(w.gatewayAdvice, n.WayOutRemedy())})
 		return
 	}
 	w.pass("host", "network %s leaves through container %s (egress=%s)", from.NetworkName, name, option)

@@ -36,7 +36,7 @@ func (w *pathCheck) checks() []func() {
 	}
 	return []func(){
 		w.checkRunning, w.checkOverlap, w.checkHostToTenant, w.checkMACFilter, w.checkArrival, w.checkCommonNetwork,
-		w.checkLANToBridge, w.checkSLAAC, w.checkAdvertisedAddress, w.checkSender, w.checkHostLinks,
+		w.checkLANToBridge, w.checkSLAAC, w.checkAdvertisedAddress, w.checkHostAddress, w.checkSender, w.checkHostLinks,
 		w.checkEgress, w.checkGateway, w.checkGatewayFlows, w.checkIsolation, w.checkHostRoutes,
 		w.checkRemoteHost, w.checkNextHop, w.checkReceiver, w.checkDirectReply,
 		func() { w.checkFirewall(false) }, func() { w.checkForwarding(false) }, w.checkListener,
@@ -144,6 +144,9 @@ func (w *pathCheck) checkRunning() {
 			w.block(s.Name, cause{AddressMissing, s.Name, s.Name + " has --network none",
 				fmt.Sprintf("docker network disconnect none %s && %s", s.Name, connectAdvice(s))})
 			return
+		case s.stranded != nil && !s.Addr.IsValid():
+			w.block(s.Name, *s.stranded)
+			return
 		case s.Name != w.To.Name && !w.To.Addr.IsValid() && w.To.Kind == Container: // The sender's address depends on the receiver's.
 			w.pass(s.Name, "runs")
 		case !s.Addr.IsValid() && len(s.Endpoints) > 0 && !w.To.Addr.IsValid():
@@ -154,12 +157,21 @@ func (w *pathCheck) checkRunning() {
 				w.ipv6Advice(s)})
 			return
 		case !s.Addr.IsValid():
-			w.block(s.Name, cause{AddressMissing, s.Name, s.Name + " is on no network", connectAdvice(s)})
+			w.block(s.Name, s.noNetworkCause())
 			return
 		default:
 			w.pass(s.Name, "runs")
 		}
 	}
+}
+
+// noNetworkCause returns the cause for a container without endpoints. Docker refuses to connect a sidecar to a network.
+func (s Side) noNetworkCause() cause {
+	if s.owner != nil {
+		return cause{AddressMissing, s.Name, fmt.Sprintf("%s shares the network of %s, and has no suitable address there", s.Name, s.owner.Name),
+			"ask about " + s.owner.Name + " in its place"}
+	}
+	return cause{AddressMissing, s.Name, s.Name + " is on no network", connectAdvice(s)}
 }
 
 // connectAdvice says how a container without a network gets one. Only the user knows which it belongs on.
@@ -173,6 +185,9 @@ func (f *Facts) startAdvice(s Side) string {
 		return "find out why it ends: docker logs " + s.Name
 	}
 	advice := remedy.Start(s.Name).Text("")
+	if s.owner != nil {
+		return AfterOwner(s.Name, *s.owner, advice)
+	}
 	for _, e := range s.Endpoints {
 		if e.Network != "" && len(f.engineNetworks) > 0 && f.engineNetwork(e).ID == "" {
 			return fmt.Sprintf("%s; if that fails because its network %s was removed: weft doctor", advice, e.NetworkName)
@@ -189,7 +204,7 @@ func (f *Facts) recreateProjectAdvice(s Side) string {
 			version = n.Labels.ComposeVersion
 		}
 	}
-	return "to recreate the project's containers, which keep only their volumes, type in its directory, with all its files: " +
+	return "to recreate the project's containers, " + compose.SaveFiles + ", then type in its directory, with all its Compose files: " +
 		compose.Program(version) + " up -d --force-recreate"
 }
 

@@ -41,6 +41,9 @@ type Facts struct {
 	// macFilter is set if the LAN drops the frames of the side that is a container.
 	macFilter *cause
 
+	// gatewayAdvice is set if the sender's egress gateway is missing.
+	gatewayAdvice string
+
 	// GatewayFlows has the egress gateway's conntrack entries from the sender to the receiver.
 	GatewayFlows []nettrace.Flow
 
@@ -89,6 +92,10 @@ type Side struct {
 	publishes       bool   // whether the running container has -p or -P
 	project         string // the container's Compose project, or ""
 	alias           string // the container's Compose service, unless other containers have that name too
+	// owner is set for a sidecar: the container whose network it shares, or the zero value if that was removed.
+	owner *engine.Container
+	// stranded is set if the owner has left the sidecar's network namespace.
+	stranded *cause
 	// Endpoints connect the container to its networks. There are none if it uses the host's network.
 	Endpoints []engine.Endpoint
 	View      nettrace.View // the side's namespace, with its route to the other side; empty if the side is only an address

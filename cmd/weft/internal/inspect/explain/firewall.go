@@ -45,7 +45,7 @@ func (w *pathCheck) explainDrop(at Where, s nettrace.Seen) {
 	}
 	owner, do := ownerOf(s)
 	if at == AtHost {
-		do = cmp.Or(w.allowCommand(owner, s), do)
+		do = cmp.Or(w.allowCommand(owner, s), w.withCure(owner, s, do))
 	}
 	rule := "a rule in"
 	switch {
@@ -59,7 +59,11 @@ func (w *pathCheck) explainDrop(at Where, s nettrace.Seen) {
 		in = " in " + where
 		do = fmt.Sprintf("nsenter -n -t $(docker inspect -f '{{.State.Pid}}' %s) %s", where, do)
 	}
-	why := fmt.Sprintf("%s is dropped%s by %s, not by weft: %s chain %s in table %s %s", what, in, owner, rule, s.Chain, s.Family, s.Table)
+	place := fmt.Sprintf("%s chain %s in table %s %s", rule, s.Chain, s.Family, s.Table)
+	why := fmt.Sprintf("%s is dropped%s by %s, not by weft: %s", what, in, owner, place)
+	if owner == s.Chain || owner == "table "+s.Table {
+		why = fmt.Sprintf("%s is dropped%s by %s, not by weft", what, in, place)
+	}
 	w.block(where, w.withHostFirewallRule(at, s, cause{Filtered, owner, why, do}))
 }
 
@@ -91,7 +95,7 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 		if strings.HasSuffix(chain, "asks") || strings.HasSuffix(chain, "answered") {
 			name = cmp.Or(from.NetworkName, receiver)
 		}
-		return cause{Policy, name, fmt.Sprintf("the policy of network %s does not allow it", name), w.policyTestCommand()}
+		return cause{Policy, name, fmt.Sprintf("the policy of network %s does not allow it", name), w.policyAdvice(name)}
 	case s.Chain == "to_bridge" && from.Network == to.Network:
 		return w.containersApartCause()
 	case s.Chain == "to_bridge" && from.Network != "":
@@ -169,13 +173,13 @@ func (w *pathCheck) internalDropCause(e engine.Endpoint) cause {
 var owners = []struct{ prefix, name, do string }{
 	{"ufw", "ufw", "ufw status verbose"},
 	{"firewalld", "firewalld", "firewall-cmd --list-all-zones"},
-	{"DOCKER-USER", "DOCKER-USER", "iptables -vnL DOCKER-USER"},
-	{"DOCKER", "Docker", "iptables -vnL"},
+	{"DOCKER-USER", "DOCKER-USER", "iptables -vnL DOCKER-USER --line-numbers"},
+	{"DOCKER", "Docker", "iptables -vnL --line-numbers"},
 	{"docker", "Docker", "nft list ruleset"},
-	{"KUBE-", "Kubernetes", "iptables -vnL"},
-	{"cali-", "Calico", "iptables -vnL"},
-	{"CNI-", "a CNI plugin", "iptables -vnL"},
-	{"LIBVIRT_", "libvirt", "iptables -vnL"},
+	{"KUBE-", "Kubernetes", "iptables -vnL --line-numbers"},
+	{"cali-", "Calico", "iptables -vnL --line-numbers"},
+	{"CNI-", "a CNI plugin", "iptables -vnL --line-numbers"},
+	{"LIBVIRT_", "libvirt", "iptables -vnL --line-numbers"},
 	{"f2b", "fail2ban", "fail2ban-client status"},
 }
 

@@ -30,6 +30,33 @@ func (w *pathCheck) allowCommand(owner string, s nettrace.Seen) string {
 	return ""
 }
 
+// withCure adds what lets the packet pass to the command that lists the rules of the host's firewall, if that is known.
+func (w *pathCheck) withCure(owner string, s nettrace.Seen, list string) string {
+	switch {
+	case s.Back:
+	case w.redirected() && w.passed(AtHost, false, "receiving"):
+		return w.egressPortsAdvice(owner, s) + "; to see the rules: " + list
+	case owner == "table "+s.Table && w.passed(AtHost, false, "forwarding"):
+		return list + "; if that chain drops whatever it does not accept, `weft doctor` has the rule that lets containers pass"
+	}
+	return list
+}
+
+// egressPortsAdvice says how a network with egress_allow gets through to weft's DNS server and proxy.
+func (w *pathCheck) egressPortsAdvice(owner string, s nettrace.Seen) string {
+	bridge, _ := w.ingressLink(w.From)
+	advice := fmt.Sprintf("egress_allow needs port %d (UDP and TCP) and TCP port %d of this host, so open them on bridge %s",
+		datapath.NamesPort, datapath.ForwarderPort, bridge.Name)
+	if owner != "iptables" || s.Rule != 0 { // An appended rule helps only against the chain's policy.
+		return advice
+	}
+	accept := func(proto string, port int) string {
+		return fmt.Sprintf("%stables -A %s -i %s -p %s --dport %d -j ACCEPT", s.Family, s.Chain, bridge.Name, proto, port)
+	}
+	return fmt.Sprintf("%s, until the next boot: %s && %s && %s", advice,
+		accept("udp", datapath.NamesPort), accept("tcp", datapath.NamesPort), accept("tcp", datapath.ForwarderPort))
+}
+
 // belongsInZone reports whether `weft install` has firewalld trust a link.
 func belongsInZone(link nettrace.Link) bool {
 	return strings.HasPrefix(link.Name, datapath.BridgePrefix) || strings.HasPrefix(link.Name, datapath.EncryptedLinkPrefix)
@@ -77,7 +104,7 @@ func (w *pathCheck) ufwRouteCommand() string {
 
 // legacyRemedy returns the remedy for a drop by iptables-legacy, whose chains a trace does not show.
 func (w *pathCheck) legacyRemedy(back bool) string {
-	const list = "iptables-legacy -vnL"
+	const list = "iptables-legacy -vnL --line-numbers"
 	if back || w.Port == 0 || !w.passed(AtHost, false, "receiving") {
 		return list
 	}

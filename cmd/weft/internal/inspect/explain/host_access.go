@@ -25,8 +25,8 @@ func (w *pathCheck) checkHostAccess() {
 		}
 		why = fmt.Sprintf("the router %s decides about this path, because network %s has no host access", router, e.NetworkName)
 		advice := fmt.Sprintf("allow it on the router %s", router)
-		if port, _, ok := w.published(func(_, own uint16) bool { return own == w.Port }); ok {
-			advice += fmt.Sprintf("; or use the published port, host:%d%s", port, w.suffix())
+		if port := w.publishedPort(); port != "" {
+			advice += "; or use the published port, " + port
 		}
 		do = advice + "; or, to bypass the router's rules and " + do
 	} else if safer := w.adviceWithoutHostAccess(e); safer != "" {
@@ -43,8 +43,29 @@ func (w *pathCheck) adviceWithoutHostAccess(e engine.Endpoint) string {
 	case w.To.Kind != Container:
 	case w.From.Kind == Container:
 		return w.joinAdvice()
+	case w.From.Kind == ThisHost && w.publishedPort() != "":
+		return "use the published port, " + w.publishedPort()
 	case w.From.Kind == ThisHost && w.Port != 0 && canPublish:
 		return fmt.Sprintf("to reach only that port, at a free port of 127.0.0.1: weft publish %s 127.0.0.1::%d%s", w.To.Name, w.Port, w.suffix())
+	}
+	return ""
+}
+
+// publishedPort returns where this host publishes the receiver's port, written as a receiver of weft explain, or "".
+func (f *Facts) publishedPort() string {
+	for _, e := range f.Endpoints {
+		for _, p := range e.Ports {
+			at, err := netip.ParseAddrPort(p.Host)
+			first := p.Container.Port()
+			if err != nil || p.Waiting || p.Proto != f.proto() || p.Container.Addr() != f.To.Addr || f.Port < first || f.Port-first > p.More {
+				continue
+			}
+			port := at.Port() + f.Port - first
+			if at.Addr().IsUnspecified() {
+				return fmt.Sprintf("host:%d%s", port, f.suffix())
+			}
+			return netip.AddrPortFrom(at.Addr(), port).String() + f.suffix()
+		}
 	}
 	return ""
 }

@@ -52,6 +52,9 @@ func askName(ctx context.Context, src Sources, q Question) (Answer, error) {
 	if len(l.Addrs) > 0 {
 		return askResolved(ctx, src, q, l)
 	}
+	if c := strandedCause(ctx, src.Engine, *l.sender); c != nil {
+		return l.unprobed(q).stoppedBy(*c), nil
+	}
 	if c, ok := l.hostAliasCause(); ok {
 		return l.unprobed(q).stoppedBy(c), nil
 	}

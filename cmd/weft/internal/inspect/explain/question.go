@@ -132,6 +132,10 @@ func containerSide(e *engine.Engine, c *engine.Container) Side {
 	s := Side{Kind: Container, Name: c.Name, Named: true, State: c.State.Status, Endpoints: c.Endpoints}
 	s.project = c.Project.Name
 	s.detachedService = s.project != "" && c.Detached()
+	if IsSidecar(*c) {
+		owner, _ := NamespaceOwner(e, *c)
+		s.owner = &owner
+	}
 	isNamesake := func(other engine.Container) bool {
 		return other.Name == c.Service || other.Service == c.Service && other.ID != c.ID
 	}

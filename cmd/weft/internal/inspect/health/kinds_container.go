@@ -105,7 +105,7 @@ var containerKinds = map[Code]Kind{
 		Do:      "write the policy into the network's options",
 	},
 	WayOutBypassed: {
-		Severity: Warning, Title: "a container can bypass its egress gateway",
+		Severity: Warning, Title: "a container can bypass its egress gateway", From: []Code{WayOutMissing},
 		Follows: "it may reach the LAN and the internet past the tunnel, and Docker may resolve its names from the host",
 		Do:      "disconnect it from the other network, or create that network with --internal",
 	},
@@ -135,8 +135,8 @@ var containerKinds = map[Code]Kind{
 		Do:      "docker restart CONTAINER",
 	},
 	ContainerCutOff: {
-		Severity: Error, Title: "containers run without a working interface", Cuts: true, From: []Code{NetworkCut, AddressLost},
-		Follows: "they have no traffic on that network; Linux deletes a LAN container's interface with its parent",
+		Severity: Error, Title: "a container runs without a working interface", Cuts: true, From: []Code{NetworkCut, AddressLost},
+		Follows: "it has no traffic on that network; Linux deletes a LAN container's interface with its parent",
 		Do:      "docker restart CONTAINER",
 	},
 	ResolverMissing: {

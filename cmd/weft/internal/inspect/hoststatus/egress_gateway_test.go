@@ -42,3 +42,9 @@ func TestStatusWarnsOfMissingEgressGateway(t *testing.T) {
 		}
 	}
 }
+
+func TestOneDroppedFrameIsSingular(t *testing.T) {
+	if got, want := describeDrops(status.Endpoint{Refused: map[string]uint64{"mac": 1}}), "1 frame dropped (mac 1)"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

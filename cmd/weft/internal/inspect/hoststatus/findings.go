@@ -133,7 +133,12 @@ func antispoofUndecided(n status.Network) health.Finding {
 // egressGatewayMissing returns the finding for a network whose egress gateway container is not running.
 func egressGatewayMissing(n status.Network) health.Finding {
 	who := strings.NewReplacer("group:", "container of group ", "container:", "container ").Replace(n.Options["egress"])
-	return health.WayOutMissing.Of("network "+Title(n), "no %s runs, so outbound traffic is blocked", who).About(n.ID).Doing("%s", n.WayOutRemedy())
+	f := health.WayOutMissing.Of("network "+Title(n), "no %s runs, so outbound traffic is blocked", who).About(n.ID)
+	f.Do = n.WayOutRemedy()
+	if strings.HasPrefix(n.Options["egress"], "container:") {
+		f.Do += "; if it was renamed: weft doctor"
+	}
+	return f
 }
 
 // KeepAntispoofing is the remedy for dropped frames of a container that is an egress gateway.
@@ -169,7 +174,11 @@ func describeDrops(e status.Endpoint) string {
 		all += e.Refused[r]
 		reasons = append(reasons, fmt.Sprintf("%s %d", r, e.Refused[r]))
 	}
-	return fmt.Sprintf("%d frames dropped (%s)", all, strings.Join(reasons, ", "))
+	frames := "frames"
+	if all == 1 {
+		frames = "frame"
+	}
+	return fmt.Sprintf("%d %s dropped (%s)", all, frames, strings.Join(reasons, ", "))
 }
 
 // withRemedy replaces the finding's general remedy with a specific one, if there is one.

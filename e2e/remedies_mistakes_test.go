@@ -1,0 +1,104 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"slices"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+)
+
+// mistakeRemedies are about the mistakes of a new user.
+var mistakeRemedies = []remedySite{{name: "mistakes", start: readmeSite, cases: slices.Concat(missingGatewayCases, sidecarCases, omissionCases)}}
+
+var (
+	// startsNamedGateway has a network whose option egress names its gateway.
+	startsNamedGateway = inOrder(needsNamesFromDocker, shell(`network outside; network private -o egress=container:vpn
+		docker create --name vpn --network outside --sysctl net.ipv4.ip_forward=1 nginx
+		docker network connect private vpn; docker start vpn; start web --network private`))
+	renamesGateway = shell("docker rename vpn gluetun; docker restart gluetun")
+)
+
+var missingGatewayCases = []remedyCase{
+	{
+		finding: "way-out-missing", when: "after a rename",
+		setUp: startsNamedGateway,
+		fault: renamesGateway,
+		says:  []string{"no container has the name vpn", "Is gluetun the gateway now?", "all of the network's traffic"},
+		first: inOrder(
+			prints("weft doctor --json", `"way-out-missing"`, `"way-out-bypassed"`, "it needs both networks"),
+			shell("! weft doctor --json | grep 'network disconnect'"),
+			prints("weft explain web "+lanServer+" --json", "Is gluetun the gateway now?")),
+		types: []string{"weft network update private -o egress=container:gluetun"}, stopped: []string{"vpn"},
+	},
+	{
+		cause: "no-way-out", question: "web " + lanServer, asksThen: "web vpn:80",
+		setUp: startsNamedGateway,
+		fault: shell("docker stop vpn"),
+		types: []string{"docker start vpn"},
+	},
+}
+
+const startSidecar = "docker run -d --name side --network container:site nginx /probe serve tcp:81"
+
+var startsSiteWithSidecar = shell("network shop; start site --network shop; " + startSidecar)
+
+var sidecarCases = []remedyCase{
+	{
+		cause: "address-missing", when: "in a sidecar", question: "side " + lanServer,
+		setUp: startsSiteWithSidecar,
+		fault: shell("docker restart site"),
+		first: inOrder(
+			prints("weft explain site side:81 --json", "site, which has restarted since", "docker restart side"),
+			prints("weft explain side lan.site.test:7000 --json", "docker restart side")),
+		types: []string{"docker restart side"},
+	},
+	{
+		cause: "address-missing", when: "in a sidecar of a stopped container", question: "side " + lanServer,
+		setUp: startsSiteWithSidecar,
+		fault: shell("docker stop site"),
+		says:  []string{"once site runs"},
+		first: shell("docker start site"),
+		types: []string{"docker restart side"},
+		// The advice for a removed owner has no command that the runner could type.
+		check: inOrder(
+			shell("docker rm -f site; start site --network shop"),
+			prints("weft explain side "+lanServer+" --json", "a container that was removed", "create side again", "except those in volumes"),
+			shell("docker rm -f side; "+startSidecar+"; weft explain side "+lanServer)),
+	},
+}
+
+const staticAddress = "198.51.100.53" // outside of the DHCP server's range
+
+var omissionCases = []remedyCase{
+	{
+		cause: "host-route", when: "without an address of the host", question: "host site:80",
+		setUp: shell("network apart --internal -o com.docker.network.bridge.inhibit_ipv4=true; start site --network apart"),
+		says:  []string{"reach each other at all ports"}, types: []string{createNetwork},
+	},
+	{
+		cause: "policy", question: "web db:80",
+		setUp: shell(`network shop -o policy=closed
+			start web --network name=shop,driver-opt=group=web; start db --network name=shop,driver-opt=group=db`),
+		says:  []string{"`web -> db tcp 80`"},
+		first: shell(`printf 'policy=closed\nallow web -> db tcp 80\n' | weft policy set shop -`),
+		types: []string{"weft policy test", "weft policy show shop"},
+		undo:  shell("echo policy=open | weft policy set shop -"),
+	},
+	{
+		cause: "filtered", when: "before the ports of egress_allow", question: "agent lan.site.test:7000",
+		setUp: shell("network cage -o egress_allow=lan.site.test:7000," + lanServer + "; start agent --network cage --dns " + harness.Client4),
+		fault: shell("iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -i lan0 -j ACCEPT; iptables -P INPUT DROP"),
+		says:  []string{"port 4795", "port 4796"}, types: []string{"iptables -A INPUT"},
+		undo: shell("iptables -P INPUT ACCEPT; iptables -F INPUT"),
+	},
+	{
+		finding: "start-failed", when: "without a static address", leaves: beforeDocker29,
+		setUp: shell(createLeasedLAN),
+		fault: shell("! start pihole --network lan --restart unless-stopped --ip " + staticAddress),
+		says:  []string{"weft address static " + staticAddress, "weft address reserve pihole ", "docker start pihole"},
+		types: []string{"weft address static", "docker start pihole"},
+		check: lanReaches(staticAddress+":80", "pihole"),
+		undo:  shell("weft address static --remove " + staticAddress),
+	},
+}
