@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/release"
+	"github.com/weftnet/weft/internal/terminal"
 )
 
 func (f Facts) networkNamesByID() map[string]string {
@@ -36,6 +37,9 @@ func checkPlugins(f Facts) (list []health.Finding) {
 				}
 				if name := f.containerAt(x.ID); name != "" && (x.Code == health.LeaseRefused || x.Code == health.LeaseTrouble) {
 					x.Subject = "address " + x.ID + " of " + name
+				}
+				if name := f.networkNamesByID()[x.ID]; name != "" && x.Code == health.SenderUnchecked {
+					x.Do = strings.ReplaceAll(x.Do, terminal.Short(x.ID), name)
 				}
 				x.Do = f.containerAdvice(x)
 				list = append(list, x)
