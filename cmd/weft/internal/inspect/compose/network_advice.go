@@ -50,7 +50,7 @@ func NetworkAdvice(advice, version string) string {
 		return advice
 	}
 	if strings.Contains(advice, "--ipam-opt") && DropsIPAMOptions(version) {
-		text += fmt.Sprintf("; Compose %s drops `options`, so those need weft network create and `external: true`", version)
+		text += fmt.Sprintf("; Compose %s drops `options`, so those need `weft network create` and `external: true`", version)
 	}
 	return text + "; edit the network in its Compose file, " + RecreateAdvice(version)
 }

@@ -23,9 +23,7 @@ func checkLostIPAMOptions(f Facts) (list []health.Finding) {
 				continue
 			}
 			if n.IPAM.Driver == "default" && len(n.IPAM.Options) > 0 {
-				keys := strings.Join(slices.Sorted(maps.Keys(n.IPAM.Options)), ", ")
-				finding := health.IPAMOptionsIgnored.Of("network "+n.Name, "%s", keys)
-				list = append(list, finding.Doing("create the network again with --ipam-driver %s", driver))
+				list = append(list, ignoredOptionsFinding(n, driver))
 			}
 			if n.IPAM.Driver != driver {
 				continue
@@ -44,12 +42,25 @@ func checkLostIPAMOptions(f Facts) (list []health.Finding) {
 	return list
 }
 
+// ignoredOptionsFinding returns the finding for a network that has IPAM options, but Docker's own IPAM.
+func ignoredOptionsFinding(n engine.Network, driver string) health.Finding {
+	advice := "create the network again with --ipam-driver " + driver
+	if n.IPAM.Options["dhcp"] != "" && hasIPRange(n) {
+		advice += " and without its IP range, because the DHCP server chooses the addresses"
+	}
+	keys := strings.Join(slices.Sorted(maps.Keys(n.IPAM.Options)), ", ")
+	return health.IPAMOptionsIgnored.Of("network "+n.Name, "%s", keys).Doing("%s", advice)
+}
+
+func hasIPRange(n engine.Network) bool {
+	return slices.ContainsFunc(n.IPAM.Config, func(s engine.Subnet) bool { return s.IPRange != "" })
+}
+
 // assignsWholeLAN reports whether a LAN network allocates from its whole subnet, and so may collide with the LAN's DHCP
 // server. A network ends up like this when its dhcp= or range= option is lost.
 func assignsWholeLAN(p Plugin, n engine.Network) bool {
 	onLAN := slices.ContainsFunc(p.Networks, func(own status.Network) bool {
 		return own.ID == n.ID && (own.Mode == "macvlan" || own.Mode == "ipvlan")
 	})
-	hasRange := slices.ContainsFunc(n.IPAM.Config, func(s engine.Subnet) bool { return s.IPRange != "" })
-	return onLAN && !n.Internal && !hasRange && len(n.IPAM.Options) == 0
+	return onLAN && !n.Internal && !hasIPRange(n) && len(n.IPAM.Options) == 0
 }

@@ -117,7 +117,7 @@ var containerKinds = map[Code]Kind{
 	EngineEgress: {
 		Severity: Note, Title: "a tenant's traffic with the outside bypasses policies and rates",
 		Follows: "they apply between its containers, but not to published ports or on the way out through docker_gwbridge",
-		Do:      "create the network with --internal, and give containers that need the outside a second network without a tenant",
+		Do:      "create the network with --internal and without the option egress, and give containers that need the outside a second network without a tenant",
 	},
 	AddressStranded: {
 		Severity: Note, Title: "an address is assigned, but no endpoint has it",
