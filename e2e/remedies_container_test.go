@@ -15,7 +15,7 @@ import (
 
 var containerRemedies = []remedySite{
 	{name: "containers", start: homeSite, cases: slices.Concat(downContainerCases, removedNetworkCases, addressCases)},
-	{name: "container options", cases: slices.Concat(projectCases, policyCases, instanceFlagCases)},
+	{name: "container options", cases: slices.Concat(projectCases, policyCases, networkOptionCases, instanceFlagCases)},
 }
 
 // homeSite has one host on a LAN with a DHCP server.

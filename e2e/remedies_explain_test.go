@@ -42,13 +42,13 @@ const (
 var joinCases = []remedyCase{
 	{
 		cause: "no-common-network", when: "in the README", question: "cache pihole:80", beforeLanding: true,
-		setUp: startReadmeProject, leaves: beforeDocker29,
+		setUp: startReadmeProject, leaves: unpinnedOnOlderEngines,
 		says: []string{ownNetwork, "at all ports", "Compose file"}, types: []string{createNetwork},
 		check: inOrder(staysClosed("cache", lanServer), lanNoticesCacheOnLAN),
 	},
 	{
 		cause: "no-common-network", when: "to a service", question: "pihole cache:80",
-		setUp: startReadmeProject, leaves: beforeDocker29,
+		setUp: startReadmeProject, leaves: unpinnedOnOlderEngines,
 		says: []string{"--alias cache"}, types: []string{createNetwork},
 		check: staysClosed("cache", lanServer),
 	},
@@ -95,14 +95,11 @@ var joinCases = []remedyCase{
 	},
 	{
 		cause: "name-unknown", when: "of a service", question: "app cache:80",
-		setUp: startReadmeProject, leaves: beforeDocker29,
+		setUp: startReadmeProject, leaves: unpinnedOnOlderEngines,
 		fault: shell("docker network disconnect shop_back shop-cache-1; docker network connect shop_back shop-cache-1"),
 		says:  []string{"use the name shop-cache-1", "except those in volumes"}, types: []string{"docker compose up"},
 	},
 }
-
-// beforeDocker29 has the warning that the README announces for DHCP with older engines.
-var beforeDocker29 = []string{"address-unpinned"}
 
 var startContainersApart = shell("network apart -o com.docker.network.bridge.enable_icc=false; start web --network apart; start db --network apart")
 

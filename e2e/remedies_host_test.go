@@ -194,14 +194,16 @@ func withUFW(script string) step {
 	return func(u *siteUser) { ufwHost{Engine: u.e}.ufw(u.t, script) }
 }
 
-// composeUp starts a project with the service web, whose network has a definition in flow style.
+// composeEdit writes the file of a project with the service web, whose network has a definition in flow style.
+func composeEdit(network string) step {
+	return shell("cat >docker-compose.yml <<EOF\n" +
+		"services: {web: {image: " + harness.Image + ", container_name: web, hostname: web, networks: [net]}}\n" +
+		"networks:\n  net: " + network + "\nEOF")
+}
+
+// composeUp starts the project of composeEdit.
 func composeUp(network string) step {
-	return func(u *siteUser) {
-		u.runs("cat >docker-compose.yml <<EOF\n" +
-			"services: {web: {image: " + harness.Image + ", container_name: web, hostname: web, networks: [net]}}\n" +
-			"networks:\n  net: " + network + "\nEOF")
-		u.project().compose(u.t, "up", "-d")
-	}
+	return inOrder(composeEdit(network), func(u *siteUser) { u.project().compose(u.t, "up", "-d") })
 }
 
 func webIsOpen(u *siteUser) { u.e.Sees(u.t, u.e.LAN.Client, harness.Host4+":8080", "web") }

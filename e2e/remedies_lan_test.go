@@ -3,11 +3,15 @@
 package e2e
 
 import (
+	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/switchtest"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedyCase{
@@ -52,6 +56,47 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		undo:  shell("ip address del 198.51.100.161/24 dev lan0"),
 	},
 	{
+		finding: "address-unpinned",
+		setUp:   inOrder(needsEngineWithoutNames, shell(leasedWeb)),
+		types:   []string{"weft address pin web"},
+		check:   inOrder(webKeepsAddressWhileStopped, webHasLease("lan"), lanReachesWeb("lan")),
+	},
+	{
+		finding: "subnet-elsewhere", when: "in Compose", leaves: unpinnedOnOlderEngines,
+		setUp: composeUp(composeRange("198.51.10")),
+		says:  []string{"`ipam: {config: [{subnet: SUBNET, gateway: ADDRESS}]}`", "which will be deleted"},
+		first: composeEdit(composeRange("198.51.100")),
+		types: []string{"docker"},
+		check: lanReachesWeb("shop_net"),
+	},
+	{
+		finding: "parent-renumbered", when: "in Compose", leaves: unpinnedOnOlderEngines,
+		setUp: composeUp(composeRange("198.51.100")),
+		fault: inOrder(allowParentRepairs, lanMovesTo("203.0.113")),
+		says:  []string{"`ipam: {config: [{subnet: \"203.0.113.0/24\"}]}`", "which will be deleted"},
+		first: composeEdit(composeRange("203.0.113")),
+		types: []string{"docker"},
+		check: lanReachesWeb("shop_net"),
+	},
+	{
+		finding: "ipam-options-ignored", when: "in Compose", leaves: unpinnedOnOlderEngines,
+		setUp: inOrder(needsCompose1, composeUp(composeMacvlan(dockerIPAMWithDHCP))),
+		says:  []string{"`ipam: {driver: \"weft:latest\"}`", "without its IP range", "which will be deleted"},
+		first: composeEdit(composeLAN(", options: {dhcp: lan0}")),
+		types: []string{"docker-compose down"},
+		check: inOrder(webHasLease("shop_net"), lanReachesWeb("shop_net")),
+	},
+	{
+		finding: "sender-refused", when: "in Compose, without an IPAM",
+		setUp: inOrder(needsCompose2, lanJoinsBridge,
+			composeUp(`{driver: weft:latest, driver_opts: {bridge: br0}, ipam: {driver: "null"}}`)),
+		fault: webSendsFrom(leasedAddress, harness.Client4),
+		says:  []string{"`weft network create` and `external: true`", "which will be deleted"},
+		first: inOrder(shell("weft network create lan --lan --parent br0"), composeEdit("{external: true, name: lan}")),
+		types: []string{"docker compose"},
+		check: inOrder(webHasLease("lan"), lanReachesWeb("lan")),
+	},
+	{
 		finding: "dhcp-unavailable", when: "because the server is full",
 		setUp: inOrder(needsNames, routerWithOneAddress, shell("weft network create lan --lan")),
 		// weft releases the lease of a container that has run only once, and briefly.
@@ -68,6 +113,16 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		},
 		says: []string{"if that server is the LAN's new router", "deletes the network"}, types: []string{"docker network disconnect"},
 		check: inOrder(webHasLease("lan"), lanReachesWeb("lan")),
+	},
+	{ // This case is the last, because the host keeps the advertised prefix.
+		finding: "lease-missing", when: "after a change of the prefix", leaves: []string{"container-detached"},
+		setUp: func(u *siteUser) { (&homeRouter{Machine: u.e.LAN.Client}).setPrefix(u.t, secondPrefix) },
+		fault: shell("network lan -o mode=macvlan -o parent=lan0 --ipam-opt dhcp=lan0 --ipam-opt dhcp_timeout=4s " +
+			"--ipv6 --subnet " + firstPrefix + "/64; start web --network lan"),
+		says:  []string{"docker restart web", "if the LAN has a new prefix"},
+		first: shell("docker network disconnect lan web"),
+		types: []string{"weft network create"}, fills: []string{"NAME", "home"},
+		check: inOrder(shell("docker network connect home web"), webHasLease("home"), lanReachesWebIn(secondPrefix)),
 	},
 }}, {name: "ipvlan", start: filteredLANSite, cases: []remedyCase{
 	{
@@ -103,8 +158,52 @@ func homeLANSite(t *testing.T) site {
 
 // composeLAN returns a Compose network for the whole LAN, with additions to its ipam.
 func composeLAN(ipam string) string {
-	return "{driver: weft:latest, driver_opts: {mode: macvlan, parent: lan0}, " +
-		"ipam: {driver: weft:latest, config: [{subnet: " + lan4 + ", gateway: " + harness.Client4 + "}]" + ipam + "}}"
+	return composeMacvlan("driver: weft:latest, config: [{subnet: " + lan4 + ", gateway: " + harness.Client4 + "}]" + ipam)
+}
+
+// composeMacvlan returns a Compose network on the LAN with the given keys of ipam.
+func composeMacvlan(ipam string) string {
+	return "{driver: weft:latest, driver_opts: {mode: macvlan, parent: lan0}, ipam: {" + ipam + "}}"
+}
+
+// dockerIPAMWithDHCP has an option that Docker's IPAM ignores. Its range keeps that IPAM off the host's address.
+const dockerIPAMWithDHCP = "driver: default, options: {dhcp: lan0}, " +
+	"config: [{subnet: " + lan4 + ", gateway: " + harness.Client4 + ", ip_range: 198.51.100.208/28}]"
+
+// composeRange returns a Compose network with a range of the /24 that begins with three numbers.
+func composeRange(numbers string) string {
+	return composeMacvlan(fmt.Sprintf("driver: weft:latest, config: [{subnet: %[1]s.0/24, gateway: %[1]s.100, ip_range: %[1]s.208/28}]", numbers))
+}
+
+// lanMovesTo moves the host and the router to the /24 that begins with three numbers, until the case ends.
+func lanMovesTo(numbers string) step {
+	return func(u *siteUser) {
+		router := numbers + ".100"
+		u.e.LAN.Client.Net(u.t, "ip", "address", "add", router+"/24", "dev", "lan0")
+		u.runs("ip -4 address save dev lan0 >addresses; ip -4 address flush dev lan0")
+		u.t.Cleanup(func() {
+			u.runs("ip -4 address flush dev lan0; ip address restore <addresses; ip route replace default via " + harness.Client4)
+			u.e.LAN.Client.Net(u.t, "ip", "address", "del", router+"/24", "dev", "lan0")
+		})
+		u.runs("ip address add " + numbers + ".1/24 dev lan0; ip route replace default via " + router)
+	}
+}
+
+// lanJoinsBridge makes the host's card a port of br0 until the case ends, as on a host with virtual machines.
+func lanJoinsBridge(u *siteUser) {
+	u.runs("ip -4 address save dev lan0 >addresses; ip -4 address flush dev lan0")
+	u.t.Cleanup(func() {
+		u.runs("docker ps -aq | xargs -r docker rm -f; docker network prune -f; ip link del br0")
+		u.runs("ip address restore <addresses; ip route replace default via " + harness.Client4)
+	})
+	u.runs("ip link add br0 up type bridge; ip link set lan0 master br0")
+	u.runs("ip address add " + harness.Host4 + "/24 dev br0; ip route replace default via " + harness.Client4)
+}
+
+func needsCompose1(u *siteUser) {
+	if _, err := u.tries("docker compose version"); err == nil {
+		u.t.Skip("this engine has Compose 2, which drops `ipam: options`")
+	}
 }
 
 func needsCompose2(u *siteUser) {
@@ -116,6 +215,21 @@ func needsCompose2(u *siteUser) {
 func needsNames(u *siteUser) {
 	if harness.Suite.Version.Major < 29 {
 		u.t.Skip("earlier engines send no names of containers")
+	}
+}
+
+func needsEngineWithoutNames(u *siteUser) {
+	if harness.Suite.Version.Major >= 29 {
+		u.t.Skip("this engine sends the names of containers, so they keep their addresses")
+	}
+}
+
+// webKeepsAddressWhileStopped starts another container in the meantime, which would take an address that is not pinned.
+func webKeepsAddressWhileStopped(u *siteUser) {
+	before := u.e.Address(u.t, "web", "lan")
+	u.runs("docker stop web; start other --network lan; docker start web")
+	if after := u.e.Address(u.t, "web", "lan"); after != before {
+		u.t.Errorf("web had %s, and now has %s", before, after)
 	}
 }
 
@@ -136,6 +250,19 @@ func hasNoWarning(u *siteUser) {
 
 func lanReachesWeb(network string) step {
 	return func(u *siteUser) { u.e.Sees(u.t, u.e.LAN.Client, u.e.Address(u.t, "web", network)+":80", "web") }
+}
+
+// lanReachesWebIn waits until web has an address from an advertised prefix, and answers there.
+func lanReachesWebIn(prefix string) step {
+	return func(u *siteUser) {
+		advertised := regexp.MustCompile(strings.TrimSuffix(prefix, ":") + `[0-9a-f:]+`)
+		var address string
+		waittest.Until(u.t, "web has an advertised address", func() bool {
+			address = advertised.FindString(u.runs("docker exec web ip -6 address"))
+			return address != ""
+		})
+		u.e.Sees(u.t, u.e.LAN.Client, "["+address+"]:80", "web")
+	}
 }
 
 func webHasLease(network string) step {

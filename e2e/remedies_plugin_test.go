@@ -57,7 +57,7 @@ var onlyPluginCases = []remedyCase{
 			losesEndpoints(u)
 		},
 		types: []string{"weft network restore"}, check: shopSurvivesRestart,
-		leaves: []string{"address-unpinned"}, // Before Docker 29, every such container has that warning.
+		leaves: unpinnedOnOlderEngines,
 	},
 	{
 		finding: "network-unknown",
