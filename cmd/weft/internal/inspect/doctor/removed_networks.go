@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/internal/terminal"
+	"github.com/weftnet/weft/ipam/report"
 )
 
 // Docker removes a network that has only stopped containers. These look for it by its ID at their next start, so another
@@ -30,6 +31,14 @@ func (f Facts) staleEndpoints(c engine.Container) (stale []engine.Endpoint) {
 		}
 	}
 	return stale
+}
+
+// wasOnRemovedNetwork reports whether a container's missing network was one of weft's. Docker no longer knows its
+// driver, but the plugin has saved the container's address.
+func (f Facts) wasOnRemovedNetwork(c engine.Container) bool {
+	isOwn := func(saved report.KeptName) bool { return saved.Name == c.Name }
+	hasSaved := func(p Plugin) bool { return slices.ContainsFunc(p.KeptNames, isOwn) }
+	return len(f.staleEndpoints(c)) > 0 && slices.ContainsFunc(f.Plugins, hasSaved)
 }
 
 // checkRemovedNetworks finds the stopped containers that cannot start because a network was removed. It leaves out those

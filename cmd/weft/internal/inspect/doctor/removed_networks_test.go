@@ -7,6 +7,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/ipam/report"
 )
 
 func TestContainerOfRemovedNetworkIsReconnectedOnlyIfThatWorks(t *testing.T) {
@@ -47,5 +48,17 @@ func TestContainerOfRemovedNetworkIsReconnectedOnlyIfThatWorks(t *testing.T) {
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestContainerOfMissingNetworkIsKnownByItsSavedAddress(t *testing.T) {
+	web := engine.Container{Name: "web", Endpoints: []engine.Endpoint{{Network: strings.Repeat("a", 64), NetworkName: "lan"}}}
+	f := Facts{Engine: &engine.Engine{Containers: []engine.Container{web}}, Plugins: make([]Plugin, 1)}
+	if f.dependsOnWeft(web) {
+		t.Error("the network may have been Docker's own")
+	}
+	f.Plugins[0].KeptNames = []report.KeptName{{Name: "web"}}
+	if !f.dependsOnWeft(web) {
+		t.Error("doctor does not look at the container")
 	}
 }

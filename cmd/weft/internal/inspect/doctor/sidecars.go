@@ -12,7 +12,7 @@ import (
 // unknown, so the rest of the Compose project decides then.
 func (f Facts) dependsOnWeft(c engine.Container) bool {
 	if owner, found := explain.NamespaceOwner(f.Engine, c); found {
-		return f.usesWeft(owner)
+		return f.usesWeft(owner) || f.wasOnRemovedNetwork(owner)
 	}
 	return c.Project.Name != "" && slices.ContainsFunc(f.Engine.Containers, func(o engine.Container) bool {
 		return o.Project.Name == c.Project.Name && f.usesWeft(o)

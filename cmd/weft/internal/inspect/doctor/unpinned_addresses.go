@@ -83,7 +83,12 @@ func checkUnpinnedAddresses(f Facts) []health.Finding {
 		return nil
 	}
 	finding := health.AddressUnpinned.Of("", "%s", strings.Join(f.Unpinned, ", "))
-	return []health.Finding{finding.Doing("weft address pin %s", strings.Join(f.Unpinned, " "))}
+	finding = finding.Doing("weft address pin %s", strings.Join(f.Unpinned, " "))
+	ofCompose := func(c engine.Container) bool { return c.Project.Name != "" && slices.Contains(f.Unpinned, c.Name) }
+	if slices.ContainsFunc(f.Engine.Containers, ofCompose) {
+		finding.Do = recreateLead + finding.Do
+	}
+	return []health.Finding{finding}
 }
 
 // hasUnpinned reports whether a container that can lose its address is on a LAN network of a plugin.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/driver/status"
@@ -19,5 +20,9 @@ func TestUnpinnedAddressesHaveOneCommandAndKeepExitCode(t *testing.T) {
 	d := Document{Findings: f.run(checkUnpinnedAddresses)}
 	if len(d.Findings) != 1 || d.Findings[0].Do != "weft address pin db web --instance second" || d.Bad() {
 		t.Errorf("got %+v, want one warning with the command", d.Findings)
+	}
+	f.Engine.Containers[0].Project.Name = "shop"
+	if got := checkUnpinnedAddresses(f); len(got) != 1 || !strings.HasPrefix(got[0].Do, recreateLead) {
+		t.Errorf("got %+v, want a warning that Compose recreates the container", got)
 	}
 }
