@@ -654,7 +654,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		{"CreateEndpoint", strings.Replace(createEndpoint(net3, ep1, "10.3.0.2/24", ""), `"MacAddress":""`, `"MacAddress":"x"`, 1),
 			"write it as 02:42:c0:a8:01:14"},
 		{"CreateEndpoint", strings.Replace(createEndpoint(net3, ep1, "10.3.0.2/24", ""), `"Options":{`, `"Options":{"mtu":"1400",`, 1),
-			"docker network create -o"},
+			"is an option of the network; use -o mtu=1400"},
 		{"Join", strings.Replace(program(net3, ep1, binding(6, 80, "", 8080, 8080)), `"HostIP":""`, `"HostIP":"here"`, 1),
 			`"here": not an IP address; write it as 192.0.2.1`},
 	} {

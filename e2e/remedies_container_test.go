@@ -51,15 +51,6 @@ func lanReaches(address, container string) step {
 	return func(u *siteUser) { u.e.Sees(u.t, u.e.LAN.Client, address, container) }
 }
 
-// onlySinceDocker returns a step that skips a case on earlier engines.
-func onlySinceDocker(major int, reason string) step {
-	return func(u *siteUser) {
-		if harness.Suite.Version.Major < major {
-			u.t.Skipf("engines before %d %s", major, reason)
-		}
-	}
-}
-
 var (
 	needsNamesFromDocker = onlySinceDocker(29, "do not send the names of containers")
 	needsCurrentCompose  = onlySinceDocker(29, "come with Compose 1 in these tests")

@@ -98,7 +98,7 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 	},
 	{
 		finding: "dhcp-unavailable", when: "because the server is full",
-		setUp: inOrder(needsNames, routerWithOneAddress, shell("weft network create lan --lan")),
+		setUp: inOrder(needsNamesFromDocker, routerWithOneAddress, shell("weft network create lan --lan")),
 		// weft releases the lease of a container that has run only once, and briefly.
 		fault: shell("start job --network lan; docker restart job; docker rm -f job"),
 		says:  []string{"check that", "give up the addresses"}, types: []string{"weft address release"},
@@ -198,30 +198,6 @@ func lanJoinsBridge(u *siteUser) {
 	})
 	u.runs("ip link add br0 up type bridge; ip link set lan0 master br0")
 	u.runs("ip address add " + harness.Host4 + "/24 dev br0; ip route replace default via " + harness.Client4)
-}
-
-func needsCompose1(u *siteUser) {
-	if _, err := u.tries("docker compose version"); err == nil {
-		u.t.Skip("this engine has Compose 2, which drops `ipam: options`")
-	}
-}
-
-func needsCompose2(u *siteUser) {
-	if _, err := u.tries("docker compose version"); err != nil {
-		u.t.Skip("this engine has Compose 1, which passes `ipam: options` on")
-	}
-}
-
-func needsNames(u *siteUser) {
-	if harness.Suite.Version.Major < 29 {
-		u.t.Skip("earlier engines send no names of containers")
-	}
-}
-
-func needsEngineWithoutNames(u *siteUser) {
-	if harness.Suite.Version.Major >= 29 {
-		u.t.Skip("this engine sends the names of containers, so they keep their addresses")
-	}
 }
 
 // webKeepsAddressWhileStopped starts another container in the meantime, which would take an address that is not pinned.

@@ -93,7 +93,7 @@ var omissionCases = []remedyCase{
 		undo: shell("iptables -P INPUT ACCEPT; iptables -F INPUT"),
 	},
 	{
-		finding: "start-failed", when: "without a static address", leaves: beforeDocker29,
+		finding: "start-failed", when: "without a static address", leaves: unpinnedOnOlderEngines,
 		setUp: shell(createLeasedLAN),
 		fault: shell("! start pihole --network lan --restart unless-stopped --ip " + staticAddress),
 		says:  []string{"weft address static " + staticAddress, "weft address reserve pihole ", "docker start pihole"},

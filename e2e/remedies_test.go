@@ -95,11 +95,10 @@ func TestPrintedRemediesCureTheirFaults(t *testing.T) {
 func (s remedySite) run(t *testing.T) {
 	cases := s.cases
 	isNightly := func(c remedyCase) bool { return !c.beforeLanding }
-	if slices.ContainsFunc(cases, isNightly) && !harness.Nightly(t.Name()+": most cases") {
-		cases = slices.DeleteFunc(slices.Clone(cases), isNightly)
-	}
-	if len(cases) == 0 {
-		t.Skip("left to make nightly")
+	if early := slices.DeleteFunc(slices.Clone(cases), isNightly); len(early) == 0 {
+		harness.OnlyNightly(t, "all cases")
+	} else if !harness.Nightly(t.Name() + ": most cases") {
+		cases = early
 	}
 	start := s.start
 	if start == nil {

@@ -251,8 +251,8 @@ home          -          reachable, behind NAT at 203.0.113.11                  
 public        -          reachable from behind NAT at 203.0.113.12                                        -                                  -
 friend        -          reachable through others: behind NAT at 203.0.113.11, this host at 203.0.113.12  -                                  -
 th?[2J?ree?x  -          unreachable, reported by peers 3m ago                                            -                                  -
-! two, for 3m: it is unreachable; start the host, weft there, and any VPN between the hosts; or open the port for messages between hosts, 7947 by default and 7948 in a swarm, TCP and UDP, on both hosts
-! th?[2J?ree?x, for 3m: it is unreachable; start the host, weft there, and any VPN between the hosts; or open the port for messages between hosts, 7947 by default and 7948 in a swarm, TCP and UDP, on both hosts
+! two, for 3m: it is unreachable; start that host, its plugin, and any VPN between the hosts; or open the port for messages between hosts, 7947 by default and 7948 in a swarm, TCP and UDP, on both hosts
+! th?[2J?ree?x, for 3m: it is unreachable; start that host, its plugin, and any VPN between the hosts; or open the port for messages between hosts, 7947 by default and 7948 in a swarm, TCP and UDP, on both hosts
 ! host9, for 26h: it has another password
 ! 10.1.0.2 is claimed twice
 `

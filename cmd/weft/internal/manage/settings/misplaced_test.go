@@ -76,7 +76,7 @@ func TestEveryMisplacedOptionIsToldItsPlace(t *testing.T) {
 				continue
 			}
 			err := p.give(t, name, "1")
-			if want := right[0].advice + right[0].Find(name); err == nil || !strings.Contains(err.Error(), want) {
+			if want := right[0].advice + right[0].Find(name); err == nil || !strings.Contains(err.Error()+"\n", want) {
 				t.Errorf("%s among the %s: %v; want %q", name, strings.ToLower(p.heading), err, want)
 			}
 		}
@@ -85,11 +85,11 @@ func TestEveryMisplacedOptionIsToldItsPlace(t *testing.T) {
 
 func TestAdviceForMisplacedOptionCanBePastedAndHasNoSecret(t *testing.T) {
 	for given, want := range map[string]string{
-		"metrics=:9793":                        "weft set METRICS=:9793 (",
-		"log-format=json":                      "weft set LOG_FORMAT=json (",
+		"metrics=:9793":                        "weft set METRICS=:9793\n",
+		"log-format=json":                      "weft set LOG_FORMAT=json\n",
 		"encrypt=true":                         "to encrypt one overlay network, use -o encrypted=true; for all new ones, run: weft set ENCRYPT=true",
-		"peers=a b":                            "weft set PEERS=VALUE (",
-		"join=hunter2":                         "weft set JOIN=VALUE (",
+		"peers=a b":                            "weft set PEERS=VALUE\n",
+		"join=hunter2":                         "weft set JOIN=VALUE\n",
 		"server=https://me:hunter2@ipam":       "--ipam-opt server=VALUE (",
 		"Reserve.Web-1=10.0.0.5":               "--ipam-opt reserve.Web-1=10.0.0.5 (",
 		"ip=10.0.0.5":                          "give the container --ip",
@@ -98,7 +98,7 @@ func TestAdviceForMisplacedOptionCanBePastedAndHasNoSecret(t *testing.T) {
 	} {
 		key, value, _ := strings.Cut(given, "=")
 		err := places[optionplace.Network].give(t, key, value)
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+		if err == nil || !strings.Contains(err.Error()+"\n", want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("-o %s: %v; want %q", given, err, want)
 		}
 	}
