@@ -93,6 +93,7 @@ func TestPrintedRemediesCureTheirFaults(t *testing.T) {
 }
 
 func (s remedySite) run(t *testing.T) {
+	t.Helper()
 	cases := s.cases
 	isNightly := func(c remedyCase) bool { return !c.beforeLanding }
 	if early := slices.DeleteFunc(slices.Clone(cases), isNightly); len(early) == 0 {

@@ -51,7 +51,7 @@ func (p program) engineNames(ctx context.Context, needed bool) (networks, contai
 // networkWord returns the word by which commands find a network. That is its ID if its name would need quotes, because
 // engineNames has no such names.
 func (p program) networkWord(ctx context.Context, word string) string {
-	if engine.IsShellSafe(word) {
+	if terminal.IsShellSafe(word) {
 		return word
 	}
 	return cmp.Or(p.engineNetwork(ctx, word).ID, word)

@@ -3,23 +3,19 @@ package engine
 import (
 	"cmp"
 	"slices"
-	"strings"
+
+	"github.com/weftnet/weft/internal/terminal"
 )
 
 // Docker allows any name for a network, and names appear in suggested commands. So a snapshot has the short ID in place
 // of a name that would need quotes.
 
-// IsShellSafe reports whether a name is safe as one word in a suggested command.
-func IsShellSafe(name string) bool {
-	return strings.Trim(name, "-_.0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ") == "" && !strings.HasPrefix(name, "-")
-}
-
 // shellSafeName returns a network's name, or its short ID if the name is not safe.
 func shellSafeName(name, id string) string {
-	if IsShellSafe(name) {
+	if terminal.IsShellSafe(name) {
 		return name
 	}
-	return id[:min(len(id), 12)]
+	return terminal.Short(id)
 }
 
 // DockerName returns the name under which Docker lists the network. It may need quotes.
@@ -29,7 +25,7 @@ func (n Network) DockerName() string { return cmp.Or(n.UnsafeName, n.Name) }
 func (n Network) HasName(word string) bool { return word == n.Name || word == n.DockerName() }
 
 func (n *Network) useShellSafeName() {
-	if !IsShellSafe(n.Name) {
+	if !terminal.IsShellSafe(n.Name) {
 		n.UnsafeName = n.Name
 		n.Name = shellSafeName(n.Name, n.ID)
 	}
@@ -39,7 +35,7 @@ func (n *Network) useShellSafeName() {
 // no network ID, or that of a removed network with the same name.
 func (e *Engine) useShellSafeNames(endpoints []Endpoint) {
 	for i, endpoint := range endpoints {
-		if IsShellSafe(endpoint.NetworkName) {
+		if terminal.IsShellSafe(endpoint.NetworkName) {
 			continue
 		}
 		id := endpoint.Network

@@ -53,3 +53,8 @@ func Short(id string) string { return id[:min(len(id), 12)] }
 
 // OrDash returns s, or a dash if it is empty.
 func OrDash(s string) string { return cmp.Or(s, "-") }
+
+// IsShellSafe reports whether a name is safe as one word in a suggested command.
+func IsShellSafe(name string) bool {
+	return strings.Trim(name, "-_.0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ") == "" && !strings.HasPrefix(name, "-")
+}

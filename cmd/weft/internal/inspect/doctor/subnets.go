@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/internal/remedy"
@@ -41,7 +39,7 @@ func checkSubnetOverlaps(f Facts) (list []health.Finding) {
 // Upstream: Tailscale 1.103.0: ipn/ipnlocal/local.go, internalAndExternalInterfacesFrom.
 func (f Facts) isCopyOfLocalSubnet(r hostinfo.Route) bool {
 	besideRoute := func(d hostinfo.Route) bool { return d.Table == r.Table && d.Link == r.Link }
-	if r.Table == unix.RT_TABLE_MAIN || !slices.ContainsFunc(f.Host.Defaults, besideRoute) {
+	if r.Table == hostinfo.MainTable || !slices.ContainsFunc(f.Host.Defaults, besideRoute) {
 		return false
 	}
 	inSubnet := func(a netip.Prefix) bool { return a.Masked() == r.To }

@@ -53,7 +53,7 @@ func checkUFW(f Facts) (list []health.Finding) {
 				}
 			}
 			if len(bypass) > 0 {
-				list = append(list, f.ufwFinding(p, n, rules, bypass, others))
+				list = append(list, f.ufwFinding(n, rules, bypass, others))
 			}
 		}
 	}
@@ -61,7 +61,7 @@ func checkUFW(f Facts) (list []health.Finding) {
 }
 
 // ufwFinding returns the finding for the ports that bypass ufw. others are the network's other open ports.
-func (f Facts) ufwFinding(p Plugin, n status.Network, rules policy.Policy, bypass, others []publishedPort) health.Finding {
+func (f Facts) ufwFinding(n status.Network, rules policy.Policy, bypass, others []publishedPort) health.Finding {
 	names := portNames(bypass)
 	x := health.UFWBypassed.Of("network "+terminal.Short(n.ID), "%s", clipList(names)).About(n.ID)
 	hasGateway := n.Options["egress"] != "" // the status has this option only if egress goes through a gateway container

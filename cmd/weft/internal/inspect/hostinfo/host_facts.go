@@ -68,6 +68,9 @@ type Link struct {
 	Foreign []Addition
 }
 
+// MainTable is the number of the routing table main.
+const MainTable = unix.RT_TABLE_MAIN
+
 // Route is a route to a subnet, in any table.
 type Route struct {
 	To    netip.Prefix

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/status"
-	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -29,7 +28,7 @@ func (d *Host) MatchLostPolicies(names map[string]string) {
 // isComparable reports whether a network's name shows if it has replaced the owner of a lost policy. It does not if both
 // names need quotes, because the network's ID then stands in for its name.
 func isComparable(name, id, owner string) bool {
-	return name != "" && (name != terminal.Short(id) || engine.IsShellSafe(owner))
+	return name != "" && (name != terminal.Short(id) || terminal.IsShellSafe(owner))
 }
 
 func (d *Host) matchLostPolicy(n *status.Network, name string) {
