@@ -73,7 +73,7 @@ func (e Endpoint) ConnectArgs(container string) []string {
 	add("--ip6", e.IPAMConfig.IPv6Address)
 	add("--link-local-ip", e.IPAMConfig.LinkLocalIPs...)
 	add("--link", e.Links...)
-	add("--alias", slices.Compact(slices.Clone(e.Aliases))...) // Compose repeats a name that container and service share.
+	add("--alias", e.Aliases...)
 	for _, key := range slices.Sorted(maps.Keys(e.DriverOpts)) {
 		add("--driver-opt", key+"="+e.DriverOpts[key])
 	}

@@ -98,6 +98,7 @@ func (f Facts) reconnectCommand(c engine.Container, start string) (command strin
 		if namedByID || e.FixedMAC != "" || found && !hasFixedAddresses(successor, e) {
 			return "", false
 		}
+		e.Aliases = slices.Compact(slices.Clone(e.Aliases)) // Compose repeats a name that container and service share.
 		commands = append(commands, steps.Line("docker", "network", "disconnect", e.NetworkName, c.Name), steps.Line("docker", e.ConnectArgs(c.Name)...))
 	}
 	if start != "" {

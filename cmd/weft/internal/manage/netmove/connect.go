@@ -3,6 +3,7 @@ package netmove
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
@@ -51,6 +52,9 @@ func (p *Plan) connectSteps(n network, m member, forward bool) []steps.Step {
 	client := p.options.Docker
 	wanted := p.move.endpointOn(n, m)
 	connect := client.ConnectStep(m.Name, wanted)
+	shown := wanted
+	shown.Aliases = slices.Compact(slices.Clone(wanted.Aliases)) // Compose repeats a name that container and service share.
+	connect.Line = client.ConnectStep(m.Name, shown).Line
 	firstConnect := !p.resumed && forward && hasStarted(*m.Endpoint)
 	if firstConnect || sameFixedAddresses(p.move.endpointOn(p.move.From, m), p.move.endpointOn(p.move.To, m)) {
 		return []steps.Step{connect}
