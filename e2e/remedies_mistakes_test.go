@@ -9,7 +9,7 @@ import (
 )
 
 // mistakeRemedies are about the mistakes of a new user.
-var mistakeRemedies = []remedySite{{name: "mistakes", start: readmeSite, cases: slices.Concat(missingGatewayCases, sidecarCases, omissionCases)}}
+var mistakeRemedies = []remedySite{{name: "mistakes", start: readmeSite, cases: slices.Concat(missingGatewayCases, sidecarCases, omissionCases, similarPortCases)}}
 
 var (
 	// startsNamedGateway has a network whose option egress names its gateway.
@@ -68,7 +68,10 @@ var sidecarCases = []remedyCase{
 	},
 }
 
-const staticAddress = "198.51.100.53" // outside of the DHCP server's range
+const (
+	staticAddress    = "198.51.100.53" // outside of the DHCP server's range
+	lanAddressOfHost = "198.51.100.1"
+)
 
 var omissionCases = []remedyCase{
 	{
@@ -81,9 +84,31 @@ var omissionCases = []remedyCase{
 		setUp: shell(`network shop -o policy=closed
 			start web --network name=shop,driver-opt=group=web; start db --network name=shop,driver-opt=group=db`),
 		says:  []string{"`web -> db tcp 80`"},
-		first: shell(`printf 'policy=closed\nallow web -> db tcp 80\n' | weft policy set shop -`),
-		types: []string{"weft policy test", "weft policy show shop"},
+		types: []string{"weft policy show shop", "printf", "weft policy test"},
+		check: staysClosed("db", "web:80"),
 		undo:  shell("echo policy=open | weft policy set shop -"),
+	},
+	{
+		cause: "policy", when: "for egress", question: "cam " + privateServer + ":7000",
+		setUp: shell("network iot -o egress_policy=internet -o 'deny=* -> host tcp 22'; start cam --network iot"),
+		says:  []string{"keep the others", "* is every container"}, types: []string{"printf"},
+		check: inOrder(
+			staysClosed("cam", privateServer+":7001"),
+			prints("weft policy show iot", "egress_policy=internet", "deny * -> host tcp 22"),
+			prints("weft explain cam host:22 --json", "no allow rule overrides it")),
+		undo: shell("printf 'policy=open\\negress_policy=any\\n' | weft policy set iot -"),
+	},
+	{
+		cause: "no-route", when: "after a ban", question: "web " + privateServer + ":7000",
+		setUp: shell("network shop; start web --network shop"),
+		fault: shell("ip route add unreachable " + privateServer),
+		says:  []string{"the program that added it", "all its containers"}, types: []string{"ip route del unreachable"},
+	},
+	{
+		finding: "start-failed", when: "with the host's address", leaves: unpinnedOnOlderEngines,
+		setUp: shell(createLeasedLAN),
+		fault: shell("! start dns --network lan --restart unless-stopped --ip " + lanAddressOfHost),
+		says:  []string{"another --ip", "give up " + lanAddressOfHost}, types: []string{"docker network disconnect lan dns"},
 	},
 	{
 		cause: "filtered", when: "before the ports of egress_allow", question: "agent lan.site.test:7000",
@@ -102,3 +127,36 @@ var omissionCases = []remedyCase{
 		undo:  shell("weft address static --remove " + staticAddress),
 	},
 }
+
+// similarPortCases are about a -p that differs a little from the port that is asked for.
+var similarPortCases = []remedyCase{
+	{
+		cause: "not-listening", when: "without /udp", question: "host " + lanAddressOfHost + ":5300/udp",
+		setUp: shell("network shop; start dns --network shop -p 5300:53"),
+		says:  []string{"also to the LAN"}, types: []string{"weft publish dns 5300:53/udp"},
+		opensToLAN: []string{"port 5300"},
+		undo:       shell("weft unpublish dns 5300/udp"),
+	},
+	{
+		cause: "not-listening", when: "with swapped ports", question: "host " + lanAddressOfHost + ":8082",
+		setUp: shell("network shop; start wiki --network shop -p 80:8082"),
+		first: prints("weft explain host "+lanAddressOfHost+":80 --json", "wiki listens at port 80"),
+		says:  []string{"also to the LAN"}, types: []string{"weft publish wiki 8082:80"},
+		opensToLAN: []string{"port 8082"},
+		undo:       shell("weft unpublish wiki 8082"),
+	},
+	{
+		cause: "loopback-only", when: "for a container", question: "app " + lanAddressOfHost + ":8081", asksThen: "app admin:80",
+		setUp: startsAdminOnLoopback,
+		says:  []string{ownNetwork, "then connect to admin:80", "may include the LAN"}, types: []string{createNetwork},
+	},
+	{
+		cause: "loopback-only", when: "for all", question: "app " + lanAddressOfHost + ":8081",
+		setUp: startsAdminOnLoopback,
+		says:  []string{"may include the LAN"}, types: []string{"weft publish admin"},
+		opensToLAN: []string{"port 8081"},
+		undo:       shell("weft unpublish admin " + lanAddressOfHost + ":8081:80"),
+	},
+}
+
+var startsAdminOnLoopback = shell("network front; network back; start app --network front; start admin --network back -p 127.0.0.1:8081:80")

@@ -72,10 +72,10 @@ func hostLabel(m matrix.Member) string {
 	return terminal.Word(m.Host)
 }
 
-// fetchOverlays returns a plugin's overlay networks, with the containers of all hosts.
-func fetchOverlays(ctx context.Context, socket string) (networks []matrix.Network, err error) {
+// fetchPolicies returns a plugin's networks with their policies and containers, on overlays those of all hosts.
+func fetchPolicies(ctx context.Context, socket string) (networks []matrix.Network, err error) {
 	err = admin.Post(ctx, socket, admin.PathPolicy, daemon.PolicyRequest{}, &networks)
-	return onlyOverlays(networks), err
+	return networks, err
 }
 
 func onlyOverlays(networks []matrix.Network) []matrix.Network {

@@ -115,10 +115,8 @@ func (p program) explainSources(ctx context.Context, find func() ([]string, erro
 		err = errors.Join(err, aerr)
 		if aerr == nil {
 			src.Hosts = append(src.Hosts, doc)
-		}
-		if len(doc.Cluster.Peers) > 0 {
-			overlays, _ := fetchOverlays(ctx, s) // Without them, only the names of other hosts' containers are unknown.
-			src.Overlays = append(src.Overlays, overlays...)
+			policies, _ := fetchPolicies(ctx, s) // Without them, only the names of other hosts' containers and a command are missing.
+			src.Policies = append(src.Policies, policies...)
 		}
 	}
 	if err != nil && len(src.Hosts) == 0 {

@@ -26,3 +26,9 @@ func RecreateWith(options ...string) string {
 }
 
 func optionFlags(options []string) string { return " -o " + strings.Join(options, " -o ") }
+
+// SetPolicy returns the command that gives a network a policy, which is in the format of a policy file.
+func SetPolicy(network, policy string) string {
+	lines := strings.ReplaceAll(strings.TrimSpace(policy), "\n", "' '")
+	return `printf '%s\n' '` + lines + "' | weft policy set " + network + " -"
+}

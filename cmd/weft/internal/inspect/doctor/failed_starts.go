@@ -66,7 +66,7 @@ func (f *Facts) ReadLastStarts(ctx context.Context) error {
 			continue
 		}
 		f.Stopped[c.ID] = stopped
-		if len(f.staleEndpoints(stopped)) > 0 {
+		if _, _, refused := refusedAddress(stopped); refused || len(f.staleEndpoints(stopped)) > 0 {
 			_, err := f.Client.ReadFixedMACs(ctx, []engine.Container{stopped})
 			errs = append(errs, err)
 		}
@@ -193,7 +193,47 @@ func (f Facts) startAdvice(c engine.Container) string {
 	if _, cure := f.splitStartError(c); cure != "" {
 		return cure + "; then: " + command
 	}
+	if endpoint, address, refused := refusedAddress(stopped); refused {
+		return otherAddressAdvice(c.Name, endpoint, address, command)
+	}
 	return command
+}
+
+// refusedAddress returns the fixed address of an inspected container for which its last start has failed, and its
+// endpoint without that address.
+func refusedAddress(c engine.Container) (without engine.Endpoint, address string, refused bool) {
+	isNamed := func(address string) bool {
+		return address != "" && slices.ContainsFunc([]string{" ", ": "}, func(next string) bool {
+			return strings.Contains(c.State.Error, "address "+address+next)
+		})
+	}
+	if !strings.Contains(c.State.Error, "choose another") {
+		return without, "", false
+	}
+	for _, e := range c.Endpoints {
+		switch fixed := e.IPAMConfig; {
+		case isNamed(fixed.IPv4Address):
+			e.IPAMConfig.IPv4Address = ""
+			return e, fixed.IPv4Address, true
+		case isNamed(fixed.IPv6Address):
+			e.IPAMConfig.IPv6Address = ""
+			return e, fixed.IPv6Address, true
+		}
+	}
+	return without, "", false
+}
+
+// otherAddressAdvice says how a container starts whose fixed address is taken. The endpoint lacks that address.
+func otherAddressAdvice(name string, e engine.Endpoint, address, start string) string {
+	setting := "--ip (Compose: ipv4_address)"
+	if strings.Contains(address, ":") {
+		setting = "--ip6 (Compose: ipv6_address)"
+	}
+	advice := "create it again with another " + setting
+	if e.FixedMAC == "" { // docker network connect cannot set it.
+		advice += "; or, to give up " + address + " for any free address: " + reconnectLine(name, e) + " && " + start
+	}
+	return advice + "; or, once " + address + " is free: " + start
 }
 
 // splitStartError divides the error of a container's last start into the problem and weft's own remedy. That is empty

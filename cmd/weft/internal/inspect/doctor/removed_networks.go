@@ -98,14 +98,19 @@ func (f Facts) reconnectCommand(c engine.Container, start string) (command strin
 		if namedByID || e.FixedMAC != "" || found && !hasFixedAddresses(successor, e) {
 			return "", false
 		}
-		e.Aliases = slices.Compact(slices.Clone(e.Aliases)) // Compose repeats a name that container and service share.
-		commands = append(commands, steps.Line("docker", "network", "disconnect", e.NetworkName, c.Name), steps.Line("docker", e.ConnectArgs(c.Name)...))
+		commands = append(commands, reconnectLine(c.Name, e))
 	}
 	if start != "" {
 		commands = append(commands, start)
 	}
 	command = strings.Join(commands, " && ")
 	return command, terminal.Printable(command) == command
+}
+
+// reconnectLine returns the commands that disconnect a container from a network, and connect it with an endpoint's settings.
+func reconnectLine(container string, e engine.Endpoint) string {
+	e.Aliases = slices.Compact(slices.Clone(e.Aliases)) // Compose repeats a name that container and service share.
+	return steps.Line("docker", "network", "disconnect", e.NetworkName, container) + " && " + steps.Line("docker", e.ConnectArgs(container)...)
 }
 
 // successorOf returns the network that has the name of an endpoint's removed network.

@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/iptrule"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -88,8 +89,7 @@ func (f Facts) ufwFinding(n status.Network, rules policy.Policy, bypass, others 
 		x.Detail += "; the command applies on all hosts"
 	}
 	x.Compose = compose.PolicyOptions(closed)
-	lines := strings.ReplaceAll(strings.TrimSpace(closed.String()), "\n", "' '")
-	return x.Doing(`printf '%%s\n' '%s' | weft policy set %s -`, lines, terminal.Short(n.ID))
+	return x.Doing("%s", remedy.SetPolicy(terminal.Short(n.ID), closed.String()))
 }
 
 // publishedPort is one port of the host that leads to a container.

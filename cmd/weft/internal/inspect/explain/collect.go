@@ -22,8 +22,8 @@ type Sources struct {
 	Engine *engine.Engine
 	Hosts  []hoststatus.Host // the status of each plugin on this host
 	Plugin string            // the error if no plugin responds
-	// Overlays has the containers that all hosts have on the overlay networks.
-	Overlays []matrix.Network
+	// Policies has each network's policy and containers, on overlay networks those of all hosts.
+	Policies []matrix.Network
 	// Say prints a progress line while weft waits. It may be nil.
 	Say      func(line string)
 	Timeouts Timeouts
@@ -73,6 +73,7 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 	}
 	c.readGatewayFlows()
 	c.readPublisher(src.Engine)
+	c.readSimilarPort(ctx, src.Engine)
 	if err := c.readNamespaces(ctx); err != nil { // read the namespaces after the probe, which fills the neighbor tables
 		return c.Facts, err
 	}
@@ -84,6 +85,7 @@ func newCollector(src Sources, q Question) *collector {
 	c := &collector{say: src.Say, Facts: Facts{Port: q.Port, UDP: q.UDP, behindPort: q.behindPort, Plugin: src.Plugin, Seen: map[Where][]nettrace.Seen{}}}
 	c.lookedUp = q.resolved.IsValid()
 	c.timeouts = src.Timeouts
+	c.policies = src.Policies
 	c.engineNetworks = src.Engine.Networks
 	for _, h := range src.Hosts {
 		c.Networks = append(c.Networks, h.Networks...)
@@ -187,6 +189,9 @@ func (c *collector) readNamespaces(ctx context.Context) (err error) {
 		return err
 	}
 	c.followRoutingRules()
+	if err := c.readRejectingRoute(ctx); err != nil {
+		return err
+	}
 	c.To.View, err = view(ctx, c.to, c.To.Addr, c.From.Addr)
 	return err
 }

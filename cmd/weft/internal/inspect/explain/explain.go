@@ -55,6 +55,8 @@ func Explain(f Facts) Answer {
 		}
 	}
 	w.blameWaitingPort()
+	w.blameSimilarPort()
+	w.blameRejectingRoute()
 	a := Answer{
 		From: f.From.Name, To: f.target(), FromAddress: f.From.Addr, ToAddress: f.To.Addr,
 		Code: Reachable, Reachable: f.Outcome == nettrace.Answered || w.stop == nil, Steps: w.steps,

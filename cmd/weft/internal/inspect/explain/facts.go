@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/engine"
@@ -37,6 +38,15 @@ type Facts struct {
 	publisher        Side
 	sourceKept       bool // whether the publisher sees the sender's own address
 	senderWithoutNAT bool // whether the options of the sender's network rule out masquerading
+
+	// similar is set if the receiver is a port of this host that is not published, and a similar one is.
+	similar *similarPort
+
+	// rejectingRoute is the host's route that discards the packet or its reply, as ip route writes it, or "".
+	rejectingRoute string
+
+	// policies has each network's policy and containers.
+	policies []matrix.Network
 
 	// macFilter is set if the LAN drops the frames of the side that is a container.
 	macFilter *cause

@@ -74,7 +74,8 @@ func (w *pathCheck) listenPort() uint16 {
 // listenAddressAdvice returns the remedy for a program that listens only on loopback.
 func (w *pathCheck) listenAddressAdvice() string {
 	if w.To.Kind == ThisHost {
-		return fmt.Sprintf("let the program listen at %s too; 0.0.0.0 would open it at all addresses of this host, also to the LAN", w.To.Addr)
+		return fmt.Sprintf("let the program listen at %s too, which opens it to all who reach that address, perhaps the LAN; "+
+			"0.0.0.0 would open it at all addresses of this host", w.To.Addr)
 	}
 	return "set the program's listen address to 0.0.0.0, which opens the port on all networks of " + w.To.Name
 }
@@ -82,10 +83,18 @@ func (w *pathCheck) listenAddressAdvice() string {
 // listenerRemedy returns the remedy for a port without a listener.
 func (w *pathCheck) listenerRemedy() string {
 	if w.To.Kind == ThisHost {
-		return fmt.Sprintf("start the program; or publish a container's port with -p %d:PORT, which opens it to the LAN too; "+
-			"`weft status endpoints` lists published ports", w.Port)
+		return fmt.Sprintf("start the program; or publish a container's port with -p %d:PORT%s, which opens it to the LAN too; "+
+			"`weft status endpoints` lists published ports", w.Port, w.suffix())
 	}
-	return fmt.Sprintf("check that the program is running, and on which port: docker logs %s", w.To.Name)
+	advice := "check that the program is running, and on which port: docker logs " + w.To.Name
+	ports := w.listeningPorts(w.To)
+	switch {
+	case len(ports) != 1:
+		return advice
+	case w.behindPort:
+		return fmt.Sprintf("%s listens at port %d, so end its -p (Compose: ports) with :%[2]d%s; or %s", w.To.Name, ports[0], w.suffix(), advice)
+	}
+	return fmt.Sprintf("use port %d, at which %s listens; or %s", ports[0], w.To.Name, advice)
 }
 
 // checkReturnRoute checks that the receiver has a route back, through the interface on which the packet arrived.

@@ -23,9 +23,9 @@ func (src Sources) remoteReceivers(q Question) []matrix.Member {
 	}
 	sender, _, _ := resolveSide(src.Engine, q.From) // Collect reports a wrong sender
 	var reachable, unreachable []matrix.Member
-	for _, n := range src.Overlays {
+	for _, n := range src.Policies {
 		at := slices.IndexFunc(sender.Endpoints, func(e engine.Endpoint) bool { return e.Network == n.ID })
-		if at < 0 {
+		if at < 0 || n.VNI == 0 {
 			continue
 		}
 		for _, m := range n.Members {

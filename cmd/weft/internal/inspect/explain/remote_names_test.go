@@ -38,7 +38,7 @@ func TestRemoteNameLeadsToAddressAndNamesItsHosts(t *testing.T) {
 		src := Sources{
 			Engine:   &engine.Engine{},
 			Hosts:    []hoststatus.Host{host},
-			Overlays: []matrix.Network{{ID: "red", Members: []matrix.Member{two}}, {ID: "blue", Members: c.members}},
+			Policies: []matrix.Network{{ID: "red", VNI: 1, Members: []matrix.Member{two}}, {ID: "blue", VNI: 2, Members: c.members}},
 		}
 		local := engine.Container{Name: "db"}
 		local.State.Status = c.local

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // savedPortsLines returns a status line for each container that has saved ports of `weft publish` from a removed
@@ -62,13 +63,12 @@ func (d Host) networkPolicyLost(n status.Network) (f health.Finding, ok bool) {
 // policy would close. The user then has to name the network.
 func policyLostOn(n status.Network, text, owner string) health.Finding {
 	f := health.PolicyLost.Of("network "+Title(n), "").About(n.ID)
-	lines := strings.ReplaceAll(strings.TrimSpace(text), "\n", "' '")
 	if owner == "" || owner != n.Name {
 		const caution = "only the subnet matches, and another project may have taken it; name the network that had this policy"
-		return f.Doing(`%s: printf '%%s\n' '%s' | weft policy set NETWORK -`, caution, lines)
+		return f.Doing("%s: %s", caution, remedy.SetPolicy("NETWORK", text))
 	}
 	if rules, err := policy.Parse(text); err == nil {
 		f.Compose = compose.PolicyOptions(rules)
 	}
-	return f.Doing(`printf '%%s\n' '%s' | weft policy set %s -`, lines, Title(n))
+	return f.Doing("%s", remedy.SetPolicy(Title(n), text))
 }
