@@ -108,7 +108,7 @@ var omissionCases = []remedyCase{
 		finding: "start-failed", when: "with the host's address", leaves: unpinnedOnOlderEngines,
 		setUp: shell(createLeasedLAN),
 		fault: shell("! start dns --network lan --restart unless-stopped --ip " + lanAddressOfHost),
-		says:  []string{"another --ip", "give up " + lanAddressOfHost}, types: []string{"docker network disconnect lan dns"},
+		says:  []string{"give up " + lanAddressOfHost, "another --ip", "deletes its files"}, types: []string{"docker network disconnect lan dns"},
 	},
 	{
 		cause: "filtered", when: "before the ports of egress_allow", question: "agent lan.site.test:7000",
@@ -140,7 +140,7 @@ var similarPortCases = []remedyCase{
 	{
 		cause: "not-listening", when: "with swapped ports", question: "host " + lanAddressOfHost + ":8082",
 		setUp: shell("network shop; start wiki --network shop -p 80:8082"),
-		first: prints("weft explain host "+lanAddressOfHost+":80 --json", "wiki listens at port 80"),
+		first: prints("weft explain host "+lanAddressOfHost+":80 --json", "it listens only at port 80"),
 		says:  []string{"also to the LAN"}, types: []string{"weft publish wiki 8082:80"},
 		opensToLAN: []string{"port 8082"},
 		undo:       shell("weft unpublish wiki 8082"),

@@ -77,7 +77,7 @@ func (p program) runExplain(ctx context.Context, find func() ([]string, error), 
 		return explain.Answer{}, err
 	}
 	a, err = askExplain(ctx, src, q, live, remote)
-	installation := installationWith(src.Hosts, a.ToAddress, a.FromAddress)
+	installation := installationWith(src.Hosts, a.AdvisedEndpoint, a.ToAddress, a.FromAddress)
 	a.Do = installation.Adapt(a.Do)
 	a.Differs = installation.Adapt(a.Differs)
 	return a, err

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/remedy"
+	"github.com/weftnet/weft/internal/terminal"
 )
 
 // isWeft reports whether a network driver or an IPAM driver is one of the plugins.
@@ -207,7 +208,7 @@ func refusedAddress(c engine.Container) (without engine.Endpoint, address string
 			return strings.Contains(c.State.Error, "address "+address+next)
 		})
 	}
-	if !strings.Contains(c.State.Error, "choose another") {
+	if !strings.Contains(c.State.Error, "choose another") && !strings.Contains(c.State.Error, " is in use") {
 		return without, "", false
 	}
 	for _, e := range c.Endpoints {
@@ -229,9 +230,10 @@ func otherAddressAdvice(name string, e engine.Endpoint, address, start string) s
 	if strings.Contains(address, ":") {
 		setting = "--ip6 (Compose: ipv6_address)"
 	}
-	advice := "create it again with another " + setting
-	if e.FixedMAC == "" { // docker network connect cannot set it.
-		advice += "; or, to give up " + address + " for any free address: " + reconnectLine(name, e) + " && " + start
+	advice := "create it again with another " + setting + ", which deletes its files outside of volumes"
+	// docker network connect cannot set a MAC address.
+	if reconnect := reconnectLine(name, e); e.FixedMAC == "" && terminal.Printable(reconnect) == reconnect {
+		advice = "to give up " + address + " for any free address: " + reconnect + " && " + start + "; or " + advice
 	}
 	return advice + "; or, once " + address + " is free: " + start
 }

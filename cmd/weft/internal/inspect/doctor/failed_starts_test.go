@@ -81,3 +81,22 @@ func TestRemedyOfStartErrorPrecedesTheStart(t *testing.T) {
 		wantAdvice(t, checkFailedStarts(f), want)
 	}
 }
+
+func TestTakenFixedAddressGetsMoreThanAnotherStart(t *testing.T) {
+	const (
+		reconnect = "to give up 10.0.0.5 for any free address: docker network disconnect lan web && docker network connect lan web && docker start web; or "
+		rest      = "create it again with another --ip (Compose: ipv4_address), which deletes its files outside of volumes; " +
+			"or, once 10.0.0.5 is free: docker start web"
+	)
+	for _, c := range []struct{ message, mac, want string }{
+		{"address 10.0.0.5 of pool 10.0.0.0/24 is in use: next free is 10.0.0.6", "", reconnect + rest},
+		{"address 10.0.0.5 is this host's own, on lan0; choose another", "02:00:00:00:00:01", rest},
+		{"address 10.0.0.50 of pool 10.0.0.0/24 is in use: next free is 10.0.0.6", "", "docker start web"},
+	} {
+		stopped := failedContainer("IpamDriver.RequestAddress: "+c.message, true)
+		stopped.Endpoints = []engine.Endpoint{{NetworkName: "lan", FixedMAC: c.mac, IPAMConfig: engine.FixedAddresses{IPv4Address: "10.0.0.5"}}}
+		f := factsWithContainers(listedContainer("web", "exited", "bridge"))
+		f.Stopped = map[string]engine.Container{"web": stopped}
+		wantAdvice(t, checkFailedStarts(f), c.want)
+	}
+}

@@ -60,6 +60,8 @@ type Answer struct {
 	// Differs notes a disagreement between the kernel state and the probe.
 	Differs string `json:"differs,omitempty"`
 	Steps   []Step `json:"steps"`
+	// AdvisedEndpoint, if set, is the address of an endpoint of the plugin that the commands in Do are for.
+	AdvisedEndpoint netip.Addr `json:"-"`
 }
 
 // Step is the result of one check along the path.

@@ -16,6 +16,8 @@ type pathCheck struct {
 	*Facts
 	steps []Step
 	stop  *cause
+	// advisedEndpoint is an address of the endpoint that the advice changes, if that may belong to neither side.
+	advisedEndpoint netip.Addr
 }
 
 func (w *pathCheck) pass(where, format string, args ...any) {
@@ -60,6 +62,7 @@ func Explain(f Facts) Answer {
 	a := Answer{
 		From: f.From.Name, To: f.target(), FromAddress: f.From.Addr, ToAddress: f.To.Addr,
 		Code: Reachable, Reachable: f.Outcome == nettrace.Answered || w.stop == nil, Steps: w.steps,
+		AdvisedEndpoint: w.advisedEndpoint,
 	}
 	if w.stop != nil && w.stop.code == EgressRefused { // weft's egress proxy replied to the probe
 		a.Reachable = false

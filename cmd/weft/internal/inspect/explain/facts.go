@@ -42,8 +42,8 @@ type Facts struct {
 	// similar is set if the receiver is a port of this host that is not published, and a similar one is.
 	similar *similarPort
 
-	// rejectingRoute is the host's route that discards the packet or its reply, as ip route writes it, or "".
-	rejectingRoute string
+	// rejectingRoute is the host's route that discards the packet or its reply, or the zero value.
+	rejectingRoute nettrace.RejectingRoute
 
 	// policies has each network's policy and containers.
 	policies []matrix.Network

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/plugin"
@@ -114,4 +115,27 @@ func TestPublishedPortIsNotPublishedAgain(t *testing.T) {
 	f.From, f.Outcome = Side{Kind: ThisHost, Name: "host", Addr: far}, nettrace.Silent
 	f.Endpoints = []status.Endpoint{{Ports: []status.Port{{Proto: "tcp", Host: "127.0.0.1:32768", Container: netip.AddrPortFrom(addr2, 80)}}}}
 	wantText(t, Explain(f).Do, "use the published port, 127.0.0.1:32768; or, to let all")
+}
+
+func TestPolicyAdviceHasACommandOnlyIfOneMoreRuleOpensThePath(t *testing.T) {
+	for rules, want := range map[string]string{
+		"policy=closed\nallow db -> web": "'allow db -> web' 'allow web -> db tcp 80' | weft policy set blue -",
+		"deny web -> db":                 "a deny rule decides, and no allow rule overrides it",
+		"policy=open":                    "unless a deny rule decides",
+	} {
+		f := facts()
+		f.Port, f.Networks[0].Name = 80, "blue"
+		f.Endpoints = []status.Endpoint{
+			{Network: "n1", Addrs: []netip.Prefix{netip.PrefixFrom(addr1, 24)}, Groups: []string{"web"}},
+			{Network: "n1", Addrs: []netip.Prefix{netip.PrefixFrom(addr2, 24)}, Groups: []string{"db"}},
+		}
+		f.policies = []matrix.Network{{ID: "n1", Policy: rules, Members: []matrix.Member{
+			{Groups: []string{"web"}, Addrs: []netip.Addr{addr1}}, {Groups: []string{"db"}, Addrs: []netip.Addr{addr2}},
+		}}}
+		w := &pathCheck{Facts: &f}
+		wantText(t, w.policyAdvice("blue"), want)
+		if w.advisedEndpoint != addr1 {
+			t.Errorf("the advice is for the plugin of %s, want that of %s", w.advisedEndpoint, addr1)
+		}
+	}
 }

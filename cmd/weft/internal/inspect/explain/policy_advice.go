@@ -1,7 +1,6 @@
 package explain
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -10,7 +9,9 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/remedy"
 )
 
@@ -25,25 +26,34 @@ func (w *pathCheck) policyAdvice(network string) string {
 }
 
 // allowRuleAdvice names the narrowest rule with which the policy of a network lets the sender reach a port.
-func (f *Facts) allowRuleAdvice(network string, receiver Side, port uint16) string {
+func (w *pathCheck) allowRuleAdvice(network string, receiver Side, port uint16) string {
 	var n status.Network
-	if at := slices.IndexFunc(f.Networks, func(n status.Network) bool { return hoststatus.Title(n) == network }); at >= 0 {
-		n = f.Networks[at]
+	if at := slices.IndexFunc(w.Networks, func(n status.Network) bool { return hoststatus.Title(n) == network }); at >= 0 {
+		n = w.Networks[at]
 	}
-	from, to := f.policyParty(n, f.From), f.policyParty(n, receiver)
+	if at := slices.IndexFunc(w.Endpoints, func(e status.Endpoint) bool { return e.Network == n.ID && len(e.Addrs) > 0 }); at >= 0 {
+		w.advisedEndpoint = w.Endpoints[at].Addrs[0].Addr()
+	}
+	from, to := w.policyParty(n, w.From), w.policyParty(n, receiver)
 	ports := "icmp"
 	if port != 0 {
-		ports = fmt.Sprintf("%s %d", f.proto(), port)
+		ports = fmt.Sprintf("%s %d", w.proto(), port)
 	}
 	rule := fmt.Sprintf("%s -> %s %s", from, to, ports)
 	advice := "for all rules: weft policy show " + network + "; "
-	switch command, err := f.allowCommand(n, rule, receiver, port); {
-	case errors.Is(err, errDenyRuleDecides):
+	present, question := w.policyOf(n), w.policyQuestion(receiver, port)
+	verdict, _ := matrix.Ask([]matrix.Network{present}, question) // After an error, there is no command either.
+	switch command := allowCommand(present, rule, question); {
+	case strings.HasPrefix(verdict.By, "deny "):
 		return advice + "a deny rule decides, and no allow rule overrides it; narrow that rule (Compose: `deny:`; docs/policy.md)"
-	case err != nil || from == remoteGroup || to == remoteGroup:
+	case command == "" || verdict.Allowed || from == remoteGroup || to == remoteGroup:
 		advice += "unless a deny rule decides, add `" + rule + "` to the network's allow rules (Compose: `allow:`; docs/policy.md)"
 	default:
-		advice += "to add `" + rule + "` to its allow rules, and keep the others: " + command
+		where := ""
+		if n.Mode == record.ModeOverlay {
+			where = " on all hosts"
+		}
+		advice += "to add `" + rule + "` to its allow rules" + where + " (Compose: `allow:`), and keep the others: " + command
 	}
 	if from == everyContainer || to == everyContainer {
 		advice += "; * is every container of the network, so for only one, give it the endpoint option group=NAME, and write that name"
@@ -51,35 +61,43 @@ func (f *Facts) allowRuleAdvice(network string, receiver Side, port uint16) stri
 	return advice
 }
 
-var errDenyRuleDecides = errors.New("a deny rule decides")
-
-// allowCommand returns the command that sets the present policy of a network with one more allow rule.
-func (f *Facts) allowCommand(n status.Network, rule string, receiver Side, port uint16) (string, error) {
-	at := slices.IndexFunc(f.policies, func(p matrix.Network) bool { return p.ID == n.ID })
-	if at < 0 {
-		return "", errors.New("the plugin has not sent the policy")
-	}
-	changed := f.policies[at]
-	rules, err := policy.Parse(changed.Policy + "\nallow " + rule)
+// allowCommand returns the command that sets the present policy of a network with one more allow rule. It returns ""
+// unless that rule opens the path, and changes nothing else.
+func allowCommand(n matrix.Network, rule string, question matrix.Question) string {
+	before, err := policy.Parse(n.Policy)
 	if err != nil {
-		return "", err
+		return ""
 	}
-	changed.Policy = rules.String()
-	question := matrix.Question{From: policyWord(f.From), To: policyWord(receiver), Proto: policy.ICMP}
-	if port != 0 {
-		if question.Proto, question.Port, err = matrix.ParsePorts([]string{f.proto(), fmt.Sprint(port)}); err != nil {
-			return "", err
-		}
+	after, err := policy.Parse(n.Policy + "\nallow " + rule)
+	if err != nil || after.Leaving() != before.Leaving() {
+		return ""
 	}
-	switch verdict, err := matrix.Ask([]matrix.Network{changed}, question); {
-	case err != nil:
-		return "", err
-	case strings.HasPrefix(verdict.By, "deny "):
-		return "", errDenyRuleDecides
-	case !verdict.Allowed:
-		return "", errors.New("the rule does not suffice")
+	n.Policy = after.String()
+	if verdict, err := matrix.Ask([]matrix.Network{n}, question); err != nil || !verdict.Allowed {
+		return ""
 	}
-	return remedy.SetPolicy(hoststatus.Title(n), changed.Policy), nil
+	return remedy.SetPolicy(n.Title(), n.Policy)
+}
+
+// policyQuestion returns the path from the sender to a port as a question of weft policy test.
+func (f *Facts) policyQuestion(receiver Side, port uint16) matrix.Question {
+	question := matrix.Question{From: policyWord(f.From), To: policyWord(receiver), Proto: datapath.TCP, Port: port}
+	switch {
+	case port == 0:
+		question.Proto = policy.ICMP
+	case f.UDP:
+		question.Proto = datapath.UDP
+	}
+	return question
+}
+
+// policyOf returns the policy and the containers of a network. They are empty if the plugin has not sent them.
+func (f *Facts) policyOf(n status.Network) (found matrix.Network) {
+	if at := slices.IndexFunc(f.policies, func(p matrix.Network) bool { return p.ID == n.ID }); at >= 0 {
+		found = f.policies[at]
+	}
+	found.Name = hoststatus.Title(n)
+	return found
 }
 
 // policyWord returns a side as an argument of weft policy test.

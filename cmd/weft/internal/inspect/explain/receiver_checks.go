@@ -2,6 +2,7 @@ package explain
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
@@ -22,7 +23,7 @@ func (w *pathCheck) checkListener() {
 	for _, l := range w.To.View.Listeners {
 		switch a := l.At.Addr(); {
 		case l.Proto != w.proto() || l.At.Port() != w.listenPort():
-		case a == w.To.Addr, a.IsUnspecified() && (a.Is6() || w.To.Addr.Is4()):
+		case receivesAt(a, w.To.Addr):
 			w.pass(w.To.Name, "a program listens at %s", l.At)
 			return
 		case a.IsLoopback():
@@ -44,6 +45,11 @@ func (w *pathCheck) checkListener() {
 		}
 		w.block(w.To.Name, cause{NotListening, w.target(), fmt.Sprintf("nothing listens at port %d %s", w.Port, w.To.location()), w.listenerRemedy()})
 	}
+}
+
+// receivesAt reports whether a socket that is bound to one address receives the packets for another.
+func receivesAt(bound, to netip.Addr) bool {
+	return bound == to || bound.IsUnspecified() && (bound.Is6() || to.Is4())
 }
 
 // location returns "on this host" or "in NAME", for messages.
@@ -87,14 +93,10 @@ func (w *pathCheck) listenerRemedy() string {
 			"`weft status endpoints` lists published ports", w.Port, w.suffix())
 	}
 	advice := "check that the program is running, and on which port: docker logs " + w.To.Name
-	ports := w.listeningPorts(w.To)
-	switch {
-	case len(ports) != 1:
-		return advice
-	case w.behindPort:
-		return fmt.Sprintf("%s listens at port %d, so end its -p (Compose: ports) with :%[2]d%s; or %s", w.To.Name, ports[0], w.suffix(), advice)
+	if ports := w.listeningPorts(w.To); len(ports) == 1 && !w.UDP { // The socket of a UDP client looks like a server's.
+		advice += fmt.Sprintf("; it listens only at port %d now", ports[0])
 	}
-	return fmt.Sprintf("use port %d, at which %s listens; or %s", ports[0], w.To.Name, advice)
+	return advice
 }
 
 // checkReturnRoute checks that the receiver has a route back, through the interface on which the packet arrived.

@@ -16,18 +16,25 @@ func (c *collector) readRejectingRoute(ctx context.Context) (err error) {
 	return err
 }
 
-// blameRejectingRoute names the route, if this host seems to have none because it has one that discards packets.
+// blameRejectingRoute names the route, if the cause only follows from it.
 func (w *pathCheck) blameRejectingRoute() {
-	if w.rejectingRoute == "" || w.stop == nil || w.stop.code != NoRoute && w.stop.code != NoWayBack {
+	if w.rejectingRoute.Type == "" || w.stop == nil {
 		return
 	}
 	c := *w.stop
-	if c.culprit != "host" && c.culprit != w.To.Addr.String() {
-		return // A container lacks a route too.
+	hostLacksRoute := (c.code == NoRoute || c.code == NoWayBack) && (c.culprit == "host" || c.culprit == w.To.Addr.String())
+	switch {
+	case hostLacksRoute:
+	case w.Back.Error != "" && (c.code == SourceCheck || c.code == Unexplained):
+		c.code, c.culprit = NoWayBack, "host"
+	default:
+		return
 	}
 	c.why = fmt.Sprintf("this host has the route %q, as fail2ban or a VPN's kill switch may add it", w.rejectingRoute)
-	c.do = "if that is not intended, lift it in the program that added it; or, to open the way for this host and all its containers: " +
-		"ip route del " + w.rejectingRoute
+	c.do = "if that is not intended, lift it in the program that added it"
+	if w.rejectingRoute.To.IsSingleIP() { // Deleting a wider route would open more, and might leave none.
+		c.do += fmt.Sprintf("; or, to open that address for this host and all its containers: ip route del %s", w.rejectingRoute)
+	}
 	w.steps = w.steps[:len(w.steps)-1]
 	w.block("host", c)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // This file is about a port of this host that is not published, although a similar one is: with the other protocol, at
@@ -32,7 +33,7 @@ func (c *collector) readSimilarPort(ctx context.Context, e *engine.Engine) {
 		return
 	}
 	side, container, err := resolveSide(e, port.own.Addr().String())
-	if err != nil || container == nil {
+	if err != nil || container == nil || remedy.IsTask(side.Name) { // weft publish would end with the task.
 		return
 	}
 	namespace, err := c.open(ctx, e, &side, container)
@@ -41,6 +42,7 @@ func (c *collector) readSimilarPort(ctx context.Context, e *engine.Engine) {
 	}
 	defer namespace.Close()
 	side.View, _ = namespace.View(ctx, netip.Addr{}, c.From.Addr)
+	side.Addr = port.own.Addr()
 	port.container = side
 	c.similar = &port
 }
@@ -88,33 +90,33 @@ func (p similarPort) isAt(addr netip.Addr) bool {
 
 // blameSimilarPort replaces a cause that would send the user looking for a program of the host.
 func (w *pathCheck) blameSimilarPort() {
-	if w.similar == nil || w.stop == nil || w.stop.code != NotListening && w.stop.code != LoopbackOnly {
+	if w.similar == nil || w.stop == nil || w.passed(AtHost, false, "forwarding") { // Docker's own driver has the port.
 		return
 	}
-	c := *w.stop
-	switch p := *w.similar; {
-	case p.host.Port() != w.Port:
-		c.why, c.do = w.otherNumberCause(p)
-	case p.proto == w.proto():
+	c, p := *w.stop, *w.similar
+	listens := w.listeningPorts(p.container)
+	switch {
+	case c.code != NotListening && c.code != LoopbackOnly:
+		return
+	case p.host.Port() == w.Port && p.proto == w.proto():
 		c.why = fmt.Sprintf("%s publishes port %d%s only at %s", p.container.Name, w.Port, w.suffix(), p.host.Addr())
 		c.do = w.otherAddressAdvice(p)
-	default:
+	case c.code == LoopbackOnly: // A program of the host has the port.
+		return
+	case p.proto != w.proto() && slices.Contains(listens, p.own.Port()):
 		c.why = fmt.Sprintf("%s publishes port %d only for %s", p.container.Name, w.Port, strings.ToUpper(p.proto))
 		c.do = w.otherProtocolAdvice(p)
+	case p.proto != w.proto():
+		return
+	case slices.Contains(listens, p.host.Port()) && !slices.Contains(listens, w.Port):
+		c.why = fmt.Sprintf("%s has -p %d:%d, and listens at port %[2]d; the host's port must come first", p.container.Name, p.host.Port(), w.Port)
+		c.do = w.publishPortAdvice(p.container, netip.AddrPortFrom(p.host.Addr(), w.Port), p.host.Port())
+	default:
+		c.do = fmt.Sprintf("if you mean port %d of %s, use port %d; otherwise, %s", w.Port, p.container.Name, p.host.Port(), c.do)
 	}
 	w.steps = w.steps[:len(w.steps)-1]
 	w.block("host", c)
-}
-
-// otherNumberCause explains a port whose number is the second of a container's -p.
-func (f *Facts) otherNumberCause(p similarPort) (why, do string) {
-	listens := f.listeningPorts(p.container)
-	if slices.Contains(listens, f.Port) || !slices.Contains(listens, p.host.Port()) {
-		why = fmt.Sprintf("nothing listens at port %d on this host; %s publishes its own port %[1]d as %[3]d", f.Port, p.container.Name, p.host.Port())
-		return why, fmt.Sprintf("if you mean %s, use port %d", p.container.Name, p.host.Port())
-	}
-	why = fmt.Sprintf("%s has -p %d:%d, and listens at port %[2]d; the host's port must come first", p.container.Name, p.host.Port(), f.Port)
-	return why, f.publishPortAdvice(p.container, netip.AddrPortFrom(p.host.Addr(), f.Port), p.host.Port())
+	w.advisedEndpoint = p.own.Addr()
 }
 
 // otherProtocolAdvice says how a port gets the probe's protocol too.
@@ -156,10 +158,10 @@ func (f *Facts) publishPortAdvice(container Side, at netip.AddrPort, own uint16)
 	return fmt.Sprintf("%s: %s; or write that port after -p (Compose: ports)", opens, steps.Line("weft", "publish", container.Name, mapping))
 }
 
-// listeningPorts returns the sorted ports at which others can reach a side's programs with the probe's protocol.
+// listeningPorts returns the sorted ports at which a side's programs listen at its address, with the probe's protocol.
 func (f *Facts) listeningPorts(s Side) (ports []uint16) {
 	for _, l := range s.View.Listeners {
-		if l.Proto == f.proto() && !l.At.Addr().IsLoopback() {
+		if l.Proto == f.proto() && receivesAt(l.At.Addr(), s.Addr) {
 			ports = append(ports, l.At.Port())
 		}
 	}
