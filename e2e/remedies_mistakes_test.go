@@ -99,12 +99,6 @@ var omissionCases = []remedyCase{
 		undo: shell("printf 'policy=open\\negress_policy=any\\n' | weft policy set iot -"),
 	},
 	{
-		cause: "no-route", when: "after a ban", question: "web " + privateServer + ":7000",
-		setUp: shell("network shop; start web --network shop"),
-		fault: shell("ip route add unreachable " + privateServer),
-		says:  []string{"the program that added it", "all its containers"}, types: []string{"ip route del unreachable"},
-	},
-	{
 		finding: "start-failed", when: "with the host's address", leaves: unpinnedOnOlderEngines,
 		setUp: shell(createLeasedLAN),
 		fault: shell("! start dns --network lan --restart unless-stopped --ip " + lanAddressOfHost),

@@ -15,7 +15,9 @@ import (
 
 // remedySites is the table of TestPrintedRemediesCureTheirFaults. Codes without a case are listed in
 // testdata/remedies-not-typed.txt.
-var remedySites = slices.Concat(pluginRemedies, containerRemedies, hostRemedies, lanRemedies, clusterRemedies, explainRemedies, mistakeRemedies)
+var remedySites = slices.Concat(
+	pluginRemedies, containerRemedies, hostRemedies, lanRemedies, clusterRemedies, explainRemedies, mistakeRemedies, otherProgramRemedies,
+)
 
 // remedySite has cases that run one after the other on the same hosts.
 type remedySite struct {

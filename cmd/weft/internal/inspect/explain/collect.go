@@ -189,7 +189,7 @@ func (c *collector) readNamespaces(ctx context.Context) (err error) {
 		return err
 	}
 	c.followRoutingRules()
-	if err := c.readRejectingRoute(ctx); err != nil {
+	if err := c.readMainRoutes(ctx); err != nil {
 		return err
 	}
 	c.To.View, err = view(ctx, c.to, c.To.Addr, c.From.Addr)

@@ -30,6 +30,12 @@ func (w *pathCheck) block(where string, c cause) {
 	w.stop = &c
 }
 
+// replaceCause replaces what blocks the packet with the fault of this host that it follows from.
+func (w *pathCheck) replaceCause(c cause) {
+	w.steps = w.steps[:len(w.steps)-1]
+	w.block("host", c)
+}
+
 // checks returns the checks in the order of the packet's path.
 func (w *pathCheck) checks() []func() {
 	if _, _, apart := w.lacksHostAccess(); apart && w.behindPort {
@@ -59,6 +65,7 @@ func Explain(f Facts) Answer {
 	w.blameWaitingPort()
 	w.blameSimilarPort()
 	w.blameRejectingRoute()
+	w.blameHostAddress()
 	a := Answer{
 		From: f.From.Name, To: f.target(), FromAddress: f.From.Addr, ToAddress: f.To.Addr,
 		Code: Reachable, Reachable: f.Outcome == nettrace.Answered || w.stop == nil, Steps: w.steps,

@@ -42,8 +42,8 @@ type Facts struct {
 	// similar is set if the receiver is a port of this host that is not published, and a similar one is.
 	similar *similarPort
 
-	// rejectingRoute is the host's route that discards the packet or its reply, or the zero value.
-	rejectingRoute nettrace.RejectingRoute
+	// mainRoutes has the entries of the host's main routing table for the two addresses, if the probe failed.
+	mainRoutes map[netip.Addr]nettrace.MainRoute
 
 	// policies has each network's policy and containers.
 	policies []matrix.Network

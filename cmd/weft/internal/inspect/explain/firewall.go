@@ -194,8 +194,11 @@ func ownerOf(s nettrace.Seen) (name, do string) {
 		}
 	}
 	do = fmt.Sprintf("nft -a list chain %s %s %s", s.Family, s.Table, s.Chain)
-	if s.Table == "filter" && (s.Family == "ip" || s.Family == "ip6") { // iptables created the table
-		return "iptables", map[string]string{"ip": "iptables", "ip6": "ip6tables"}[s.Family] + " -vnL " + s.Chain + " --line-numbers"
+	if isIPtables(s) {
+		do = iptablesFor(s) + " -vnL " + s.Chain + " --line-numbers"
+	}
+	if s.Table == "filter" && (s.Family == "ip" || s.Family == "ip6") {
+		return "iptables", do
 	}
 	return "table " + s.Table, do
 }

@@ -33,11 +33,12 @@ func (w *pathCheck) allowCommand(owner string, s nettrace.Seen) string {
 // withCure adds what lets the packet pass to the command that lists the rules of the host's firewall, if that is known.
 func (w *pathCheck) withCure(owner string, s nettrace.Seen, list string) string {
 	switch {
-	case s.Back:
-	case w.redirected() && w.passed(AtHost, false, "receiving"):
+	case !s.Back && w.redirected() && w.passed(AtHost, false, "receiving"):
 		return w.egressPortsAdvice(owner, s) + "; to see the rules: " + list
-	case owner == "table "+s.Table && w.passed(AtHost, false, "forwarding"):
-		return list + "; if that chain drops whatever it does not accept, `weft doctor` has the rule that lets containers pass"
+	case !s.Back && owner == "table "+s.Table && w.passed(AtHost, false, "forwarding"):
+		return list + w.exceptionAdvice(s) + "; if that chain drops whatever it does not accept, `weft doctor` has the rule that lets containers pass"
+	case owner == "table "+s.Table, owner == "iptables", owner == "DOCKER-USER": // Other programs have commands of their own.
+		return list + w.exceptionAdvice(s)
 	}
 	return list
 }

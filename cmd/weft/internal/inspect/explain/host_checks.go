@@ -186,6 +186,9 @@ func (w *pathCheck) checkForwarding(back bool) {
 		w.block("host", cause{health.ForwardingOff, "host", "this host does not forward packets", health.ForwardingOff.Of("", "").Do})
 	case w.Host.Route.Error != "" && !back:
 		w.block("host", cause{NoRoute, "host", fmt.Sprintf("this host has no route to %s", w.To.Addr), "ip route get " + w.To.Addr.String()})
+	case ok && l.NoForwarding && w.To.Addr.Is4():
+		w.block("host", cause{health.ForwardingOff, l.Name, fmt.Sprintf("%s arrives on %s, where forwarding is off", what, l.Name),
+			fmt.Sprintf("to let this host route whatever arrives on %s and passes its firewall: %s", l.Name, remedy.ForwardFrom(l.Name))})
 	case ok && l.Strict:
 		w.block("host", cause{SourceCheck, l.Name,
 			fmt.Sprintf("%s arrives on %s, but this host's route to %s leads elsewhere, and rp_filter is strict", what, l.Name, sender.Addr),
@@ -224,7 +227,7 @@ func (w *pathCheck) checkHostRoutes() {
 		}
 		w.block("host", cause{HostRoute, x.side.Name,
 			fmt.Sprintf("this host's route to %s (%s) does not lead to %s: %s", x.side.Name, x.side.Addr, l.Name, leads),
-			hostRouteRemedy(x.side.Addr, l.Name, x.r)})
+			w.hostRouteRemedy(x.side.Addr, l, x.r)})
 		return
 	}
 }

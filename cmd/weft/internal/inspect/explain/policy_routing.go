@@ -20,9 +20,9 @@ func (c *collector) followRoutingRules() {
 }
 
 // hostRouteRemedy returns what to do if the host's route r to a container does not lead to its bridge.
-func hostRouteRemedy(container netip.Addr, bridge string, r nettrace.Route) string {
+func (f *Facts) hostRouteRemedy(container netip.Addr, bridge nettrace.Link, r nettrace.Route) string {
 	if r.Table == 0 {
-		return fmt.Sprintf("ip route get %s; look for a VPN or LAN with that subnet, and for the address of %s", container, bridge)
+		return f.mainRouteRemedy(container, bridge)
 	}
 	ip := "ip"
 	if container.Is6() {

@@ -114,8 +114,7 @@ func (w *pathCheck) blameSimilarPort() {
 	default:
 		c.do = fmt.Sprintf("if you mean port %d of %s, use port %d; otherwise, %s", w.Port, p.container.Name, p.host.Port(), c.do)
 	}
-	w.steps = w.steps[:len(w.steps)-1]
-	w.block("host", c)
+	w.replaceCause(c)
 	w.advisedEndpoint = p.own.Addr()
 }
 

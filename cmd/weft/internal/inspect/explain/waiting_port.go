@@ -19,9 +19,8 @@ func (w *pathCheck) blameWaitingPort() {
 	if !ok {
 		return
 	}
-	w.steps = w.steps[:len(w.steps)-1]
 	why := fmt.Sprintf("port %d%s is published at %s, and waits until this host has that address", w.Port, w.suffix(), at)
-	w.block("host", cause{health.PortWaiting, at.String(), why, health.PortWaiting.Of("", "").Do})
+	w.replaceCause(cause{health.PortWaiting, at.String(), why, health.PortWaiting.Of("", "").Do})
 }
 
 // waitingAddress returns the address for which the port waits, if the receiver is that address or this host.

@@ -10,6 +10,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/internal/datapath"
 )
 
@@ -52,7 +53,7 @@ func tables() (own []string, closed []Chain, err error) {
 			families[x.Table.Family] == "" || knownChain(x) {
 			continue
 		}
-		rules, err := c.GetRules(x.Table, x)
+		rules, err := nettrace.ChainRules(0, x)
 		if err != nil {
 			return own, closed, fmt.Errorf("list rules of nft table %s: %w", x.Table.Name, err)
 		}
@@ -60,7 +61,7 @@ func tables() (own []string, closed []Chain, err error) {
 		if !drops && (len(rules) == 0 || !refuses(rules[len(rules)-1])) {
 			continue
 		}
-		passes, err := passes(c, chains, x.Table)
+		passes, err := passes(chains, x.Table)
 		if err != nil {
 			return own, closed, err
 		}
@@ -123,13 +124,13 @@ func acceptsDNAT(r *nftables.Rule) bool {
 }
 
 // passes reports whether a table has a rule about weft's mark or its interfaces.
-func passes(c *nftables.Conn, chains []*nftables.Chain, t *nftables.Table) (bool, error) {
+func passes(chains []*nftables.Chain, t *nftables.Table) (bool, error) {
 	mark := binary.NativeEndian.AppendUint32(nil, datapath.AcceptMark)
 	for _, x := range chains {
 		if x.Table.Name != t.Name || x.Table.Family != t.Family {
 			continue
 		}
-		rules, err := c.GetRules(t, x)
+		rules, err := nettrace.ChainRules(0, x)
 		if err != nil {
 			return false, fmt.Errorf("list rules of nft table %s: %w", t.Name, err)
 		}

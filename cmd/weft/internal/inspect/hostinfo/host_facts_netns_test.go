@@ -63,6 +63,7 @@ func TestReadFindsLinksRoutesAndFirewalls(t *testing.T) {
 		nft add table inet ends; nft add chain inet ends f '{ type filter hook forward priority 0; }'; nft add rule inet ends f counter reject
 		nft add table inet open; nft add chain inet open f '{ type filter hook forward priority 0; }'; nft add rule inet open f tcp dport 1 drop
 		nft add rule inet own f ct status dnat accept; nft insert rule inet ends f ct status dnat tcp dport 80 accept
+		nft insert rule inet own f ct original ip saddr 192.0.2.1 accept
 		nft add table ip weft_lab`)
 	h := read(t, sys)
 	if want := []Chain{{"inet own", "f", false, true}, {"inet ends", "f", false, false}}; !slices.Equal(h.Chains, want) {

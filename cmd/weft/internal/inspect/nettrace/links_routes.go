@@ -40,6 +40,8 @@ type Link struct {
 	Isolated bool
 	// Strict is set if reverse path filtering is strict (rp_filter=1).
 	Strict bool
+	// NoForwarding is set if the namespace does not forward IPv4 packets that arrive on the link.
+	NoForwarding bool `json:",omitempty"`
 	// IgnoresRouteInfo is set if the link accepts no advertised routes except the default one (RFC 4191).
 	IgnoresRouteInfo bool `json:",omitempty"`
 }
@@ -61,6 +63,8 @@ type Neighbor struct {
 	MAC    string
 	Tunnel netip.Addr // the remote tunnel address of a forwarding entry
 	Failed bool
+	// Permanent is set for a static entry.
+	Permanent bool `json:",omitempty"`
 }
 
 // Link returns a link by its index.
@@ -144,6 +148,7 @@ func links(ctx context.Context, h *netlink.Handle) ([]Link, error) {
 			Index: a.Index, Name: a.Name, Kind: l.Type(), Up: a.Flags&net.FlagUp != 0, Carrier: a.RawFlags&unix.IFF_LOWER_UP != 0,
 			MTU: a.MTU, Master: a.MasterIndex, Peer: a.ParentIndex, Addrs: []netip.Prefix{}, Isolated: apart[a.Index],
 			Strict:           max(strict, setting("ipv4/conf/"+a.Name+"/rp_filter")) == "1",
+			NoForwarding:     setting("ipv4/conf/"+a.Name+"/forwarding") == "0",
 			IgnoresRouteInfo: setting("ipv6/conf/"+a.Name+"/accept_ra_rt_info_max_plen") == "0",
 		})
 	}
@@ -217,6 +222,7 @@ func neighbors(ctx context.Context, h *netlink.Handle) ([]Neighbor, error) {
 		}
 		for _, n := range list {
 			x := Neighbor{Link: n.LinkIndex, MAC: n.HardwareAddr.String(), Failed: n.State&(unix.NUD_FAILED|unix.NUD_INCOMPLETE) != 0}
+			x.Permanent = n.State&unix.NUD_PERMANENT != 0
 			a, _ := netip.AddrFromSlice(n.IP)
 			if family == unix.AF_BRIDGE {
 				x.Tunnel = a.Unmap()

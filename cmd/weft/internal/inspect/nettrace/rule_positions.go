@@ -46,12 +46,8 @@ func (p *rulePositions) forget() { clear(p.handles) }
 
 // dumpHandles returns the handles of a chain's rules, or none if the chain cannot be read.
 func dumpHandles(ns int, c chainID) []uint64 {
-	conn, err := nftables.New(nftables.WithNetNSFd(ns))
-	if err != nil {
-		return nil
-	}
 	table := &nftables.Table{Name: c.table, Family: c.family}
-	rules, err := conn.GetRules(table, &nftables.Chain{Name: c.chain, Table: table})
+	rules, err := ChainRules(ns, &nftables.Chain{Name: c.chain, Table: table})
 	if err != nil {
 		return nil
 	}

@@ -14,7 +14,7 @@ func TestOnlyARouteThatBansOneAddressIsDeleted(t *testing.T) {
 		f.From, f.Outcome = Side{Kind: Address, Name: far.String(), Addr: far}, nettrace.Silent
 		f.Seen = map[Where][]nettrace.Seen{AtHost: passes(false, "arrived", "forwarding", "forwarded", "left")}
 		f.Back = nettrace.Route{Error: "no route"}
-		f.rejectingRoute = nettrace.RejectingRoute{Type: "blackhole", To: netip.MustParsePrefix(route)}
+		f.mainRoutes = map[netip.Addr]nettrace.MainRoute{far: {Rejects: "blackhole", To: netip.MustParsePrefix(route)}}
 		a := Explain(f)
 		wantText(t, a.Minimal()+": "+a.Why, `no-way-back host: this host has the route "blackhole `+route)
 		if strings.Contains(a.Do, "ip route del blackhole "+route) != deleted {
