@@ -59,6 +59,7 @@ func ownRuleCase(when, from, to, closed, rule, command, undo string) remedyCase 
 		setUp: startsShopInSubnet, fault: shell(rule),
 		says: []string{"only this path"}, types: []string{command},
 		check: staysClosed(from, closed), undo: shell(undo),
+		leaves: []string{"firewall-closes"}, // The other containers stay cut off.
 	}
 }
 
