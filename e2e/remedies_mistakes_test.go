@@ -99,6 +99,14 @@ var omissionCases = []remedyCase{
 		undo: shell("printf 'policy=open\\negress_policy=any\\n' | weft policy set iot -"),
 	},
 	{
+		cause: "not-running", when: "after a failed start", question: "host wiki:80",
+		setUp: shell("network shop; start web --network shop -p 8080:80"),
+		fault: shell("! start wiki --network shop -p 8080:80"),
+		says:  []string{"fix that error"},
+		first: inOrder(prints("weft explain host wiki:80 --json", "choose another host port"), shell("docker stop web")),
+		types: []string{"docker start wiki"}, stopped: []string{"web"},
+	},
+	{
 		finding: "start-failed", when: "with the host's address", leaves: unpinnedOnOlderEngines,
 		setUp: shell(createLeasedLAN),
 		fault: shell("! start dns --network lan --restart unless-stopped --ip " + lanAddressOfHost),

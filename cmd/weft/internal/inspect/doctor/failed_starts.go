@@ -197,6 +197,9 @@ func (f Facts) startAdvice(c engine.Container) string {
 	if endpoint, address, refused := refusedAddress(stopped); refused {
 		return otherAddressAdvice(c.Name, endpoint, address, command)
 	}
+	if strings.Contains(stopped.State.Error, "choose another") { // The same start would fail again.
+		return ifWanted + command
+	}
 	return command
 }
 

@@ -74,6 +74,7 @@ func TestRemedyOfStartErrorPrecedesTheStart(t *testing.T) {
 	for message, want := range map[string]string{
 		refused + "; run `weft address reserve CONTAINER 10.0.0.5 MAC`":             "run `weft address reserve web 10.0.0.5 MAC`; then: docker start web",
 		refused + "; run `docker start` later; or `weft address release --removed`": "or `weft address release --removed`; then: docker start web",
+		refused + "; choose another --mac-address":                                  ifWanted + "docker start web",
 		"no such file; run `weft uninstall`":                                        ifWanted + "docker start web",
 	} {
 		f := factsWithContainers(listedContainer("web", "exited", "bridge"))

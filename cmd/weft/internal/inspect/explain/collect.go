@@ -134,8 +134,10 @@ func (c *collector) openSides(ctx context.Context, e *engine.Engine, q Question)
 		to = owner
 		c.To = Side{Kind: Container, Name: owner.Name, State: owner.State.Status, Addr: c.To.Addr, Endpoints: owner.Endpoints}
 	}
-	for _, s := range []Side{c.From, c.To} {
+	for _, s := range []*Side{&c.From, &c.To} {
 		if s.Kind == Container && s.State != "running" {
+			stopped, _ := e.Inspect(ctx, s.Name) // Without it, only the error of the last start is missing.
+			s.startError = stopped.State.Error
 			return false, nil
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/internal/remedy"
+	"github.com/weftnet/weft/internal/terminal"
 )
 
 // pathCheck records the steps along the path until one blocks the packet. Each check method adds steps.
@@ -145,7 +146,7 @@ func (w *pathCheck) checkRunning() {
 			return
 		}
 		if s.Kind == Container && s.State != "running" {
-			w.block(s.Name, cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), w.startAdvice(s)})
+			w.block(s.Name, w.notRunningCause(s))
 			return
 		}
 	}
@@ -189,6 +190,16 @@ func (s Side) noNetworkCause() cause {
 // connectAdvice says how a container without a network gets one. Only the user knows which it belongs on.
 func connectAdvice(s Side) string {
 	return "docker network connect NETWORK " + s.Name + "; all members of that network then reach it, and on a LAN network all devices"
+}
+
+// notRunningCause returns the cause for a container that is down. If its last start has failed, the next one will too.
+func (f *Facts) notRunningCause(s Side) cause {
+	c := cause{NotRunning, s.Name, fmt.Sprintf("%s does not run (%s)", s.Name, s.State), f.startAdvice(s)}
+	if s.startError != "" && s.State != "restarting" {
+		c.why += "; its last start has failed: " + terminal.Printable(s.startError)
+		c.do = "fix that error, then: " + c.do
+	}
+	return c
 }
 
 // startAdvice says how to start a container that does not run.

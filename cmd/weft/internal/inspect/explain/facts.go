@@ -96,6 +96,8 @@ type Side struct {
 	Named bool   // whether the user gave a name instead of an address
 	State string // the container's state: running, exited, ...
 	Addr  netip.Addr
+	// startError is Docker's error if the container's last start has failed.
+	startError string
 	// detachedService is set for a container of a Compose service that has lost all its networks.
 	detachedService bool
 	autoRemove      bool   // whether the running container has --rm

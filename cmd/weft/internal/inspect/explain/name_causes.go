@@ -125,7 +125,7 @@ func (l *lookup) settingsCause() cause {
 	case len(l.servers) > 0 && l.hasOption("egress_allow"):
 		c.do = "weft status refused; if the name leads to a private address, egress_allow must list that too"
 	case len(l.servers) > 0:
-		c.do = fmt.Sprintf("check its DNS server %s, or run %s with another --dns", l.servers[0], sender)
+		c.do = fmt.Sprintf("check its DNS server %s, or run %s with another --dns (Compose: dns)", l.servers[0], sender)
 	case l.hasOption("egress") || l.hasOption("egress_allow"):
 		c.do = fmt.Sprintf("run %s with a public address as --dns (Compose: dns)", sender)
 	default:
