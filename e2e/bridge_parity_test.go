@@ -293,7 +293,7 @@ func refusedPort(publish, port string) func(*parity.World) string {
 	return func(w *parity.World) string {
 		return refused(w, refusalWords{
 			[]string{"port " + port + "/tcp on 0.0.0.0 is already published for ", "stop that container, or choose another host port"},
-			[]string{"0.0.0.0:" + port, "port is already allocated"},
+			[]string{":" + port + " failed", "port is already allocated"}, // Docker names 0.0.0.0 or ::, as it happens.
 		}, "--network", "net1", "-p", publish)
 	}
 }
