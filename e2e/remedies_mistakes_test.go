@@ -153,6 +153,14 @@ var similarPortCases = []remedyCase{
 		says:  []string{ownNetwork, "then connect to admin:80", "may include the LAN"}, types: []string{createNetwork},
 	},
 	{
+		cause: "loopback-only", when: "for the LAN", question: harness.Client4 + " host:8081 2>/dev/null",
+		setUp: startsAdminOnLoopback,
+		fault: func(u *siteUser) { keepDialing(u.t, u.e.LAN.Client, lanAddressOfHost+":8081") },
+		says:  []string{"may include the LAN"}, types: []string{"weft publish admin " + lanAddressOfHost},
+		opensToLAN: []string{"port 8081"},
+		undo:       shell("weft unpublish admin " + lanAddressOfHost + ":8081:80"),
+	},
+	{
 		cause: "loopback-only", when: "for all", question: "app " + lanAddressOfHost + ":8081",
 		setUp: startsAdminOnLoopback,
 		says:  []string{"may include the LAN"}, types: []string{"weft publish admin"},

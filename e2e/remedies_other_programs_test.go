@@ -21,6 +21,11 @@ var hostSettingCases = []remedyCase{
 		says:  []string{"the program that added it", "all its containers"}, types: []string{"ip route del unreachable"},
 	},
 	{
+		cause: "no-route", when: "with a blackhole", question: "host " + privateServer + ":7000",
+		fault: shell("ip route add blackhole " + privateServer),
+		types: []string{"ip route del blackhole"},
+	},
+	{
 		cause: "host-route", when: "after its deletion", question: "web " + lanServer,
 		setUp: startsShopInSubnet, fault: shell("ip route del 10.62.0.0/24"),
 		types: []string{"ip route add 10.62.0.0/24"},

@@ -42,6 +42,11 @@ func (c *collector) chooseAddresses(ctx context.Context, v6 bool) error {
 // receiverAddr chooses the receiver's address on a network shared with the sender, or else the receiver's first
 // address.
 func (c *collector) receiverAddr(v6 bool) netip.Addr {
+	if c.To.Kind == ThisHost && c.From.Kind == Address { // prefer the host's address on the way to the sender
+		if r, err := c.here.Route(c.From.Addr); err == nil && r.Source.IsValid() {
+			return r.Source
+		}
+	}
 	if c.To.Kind == ThisHost { // prefer the host's address on the sender's bridge
 		w := &pathCheck{Facts: &c.Facts}
 		for _, e := range c.outerEndpointsFirst(c.From) {

@@ -68,6 +68,7 @@ func TestPolicyAdviceHasTheNarrowestRule(t *testing.T) {
 		"`web -> db icmp`":          func(f *Facts) { f.Port = 0 },
 		"`host -> db tcp 80`":       func(f *Facts) { f.From = Side{Kind: ThisHost} },
 		"`web -> 192.0.2.9 tcp 80`": func(f *Facts) { f.To = Side{Kind: Address, Addr: far} },
+		"has lost its group web":    func(f *Facts) { f.Endpoints[0].Groups, f.Endpoints[0].FormerGroups = nil, []string{"web"} },
 		"* is every container":      func(f *Facts) { f.Endpoints[0].Groups = nil },
 		"`192.0.2.9 -> db tcp 80`": func(f *Facts) {
 			f.From, f.To, f.Port = Side{Kind: Address, Addr: far}, Side{Kind: ThisHost, Addr: far.Next()}, 8080

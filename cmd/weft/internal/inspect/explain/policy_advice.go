@@ -34,6 +34,9 @@ func (w *pathCheck) allowRuleAdvice(network string, receiver Side, port uint16) 
 	if at := slices.IndexFunc(w.Endpoints, func(e status.Endpoint) bool { return e.Network == n.ID && len(e.Addrs) > 0 }); at >= 0 {
 		w.advisedEndpoint = w.Endpoints[at].Addrs[0].Addr()
 	}
+	if advice, lost := w.lostGroupAdvice(n, receiver); lost {
+		return advice
+	}
 	from, to := w.policyParty(n, w.From), w.policyParty(n, receiver)
 	ports := "icmp"
 	if port != 0 {
@@ -59,6 +62,19 @@ func (w *pathCheck) allowRuleAdvice(network string, receiver Side, port uint16) 
 		advice += "; * is every container of the network, so for only one, give it the endpoint option group=NAME, and write that name"
 	}
 	return advice
+}
+
+// lostGroupAdvice returns the advice if a side has come back to a network without its group. Another rule would then
+// open too much.
+func (f *Facts) lostGroupAdvice(n status.Network, receiver Side) (advice string, lost bool) {
+	isSide := func(p netip.Prefix) bool { return p.Addr() == f.From.Addr || p.Addr() == receiver.Addr }
+	for _, e := range f.Endpoints {
+		if e.Network == n.ID && len(e.FormerGroups) > 0 && slices.ContainsFunc(e.Addrs, isSide) {
+			return fmt.Sprintf("the container at %s has lost its group %s, and with it those allow rules; to restore it, follow `weft doctor`",
+				e.Addrs[0].Addr(), strings.Join(e.FormerGroups, ",")), true
+		}
+	}
+	return "", false
 }
 
 // allowCommand returns the command that sets the present policy of a network with one more allow rule. It returns ""

@@ -133,6 +133,8 @@ func outcome(err error) (Outcome, error) {
 		return TooBig, nil
 	case errors.Is(err, unix.EHOSTUNREACH), errors.Is(err, unix.ENETUNREACH), errors.Is(err, unix.EADDRNOTAVAIL), errors.Is(err, unix.ENETDOWN):
 		return Unreachable, nil
+	case errors.Is(err, unix.EINVAL): // The route is a blackhole.
+		return Unreachable, nil
 	case errors.As(err, &t) && t.Timeout(), errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled), errors.Is(err, unix.ETIMEDOUT):
 		return Silent, nil
 	}
