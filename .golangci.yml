@@ -56,6 +56,7 @@ linters:
             - "!**/internal/testutil/servetest/**"
             - "!**/cmd/weft/internal/inspect/hostinfo/**"
             - "!**/cmd/weft/internal/inspect/nettrace/**"
+            - "!**/cmd/weft/internal/inspect/nftchain/**"
             - "!**/cmd/weft/internal/inspect/stubresolver/**" # opens the files of containers with O_PATH
             - "!**/cmd/weft/internal/inspect/layout/width.go" # reads the size of the terminal
             - "!**/cmd/weft/terminal_test.go" # opens a pseudoterminal

@@ -10,7 +10,7 @@ import (
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/nftchain"
 	"github.com/weftnet/weft/internal/datapath"
 )
 
@@ -53,7 +53,7 @@ func tables() (own []string, closed []Chain, err error) {
 			families[x.Table.Family] == "" || knownChain(x) {
 			continue
 		}
-		rules, err := nettrace.ChainRules(0, x)
+		rules, err := nftchain.Rules(0, x)
 		if err != nil {
 			return own, closed, fmt.Errorf("list rules of nft table %s: %w", x.Table.Name, err)
 		}
@@ -130,7 +130,7 @@ func passes(chains []*nftables.Chain, t *nftables.Table) (bool, error) {
 		if x.Table.Name != t.Name || x.Table.Family != t.Family {
 			continue
 		}
-		rules, err := nettrace.ChainRules(0, x)
+		rules, err := nftchain.Rules(0, x)
 		if err != nil {
 			return false, fmt.Errorf("list rules of nft table %s: %w", t.Name, err)
 		}

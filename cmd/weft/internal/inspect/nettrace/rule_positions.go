@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/google/nftables"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/nftchain"
 )
 
 // chainID names a chain of nftables.
@@ -47,7 +49,7 @@ func (p *rulePositions) forget() { clear(p.handles) }
 // dumpHandles returns the handles of a chain's rules, or none if the chain cannot be read.
 func dumpHandles(ns int, c chainID) []uint64 {
 	table := &nftables.Table{Name: c.table, Family: c.family}
-	rules, err := ChainRules(ns, &nftables.Chain{Name: c.chain, Table: table})
+	rules, err := nftchain.Rules(ns, &nftables.Chain{Name: c.chain, Table: table})
 	if err != nil {
 		return nil
 	}

@@ -1,4 +1,5 @@
-package nettrace
+// Package nftchain reads the rules of any program's nftables chain, for the diagnosis.
+package nftchain
 
 import (
 	"encoding/binary"
@@ -13,11 +14,11 @@ import (
 // nfgenmsgSize is the size of the header that precedes the attributes in messages of nftables.
 const nfgenmsgSize = 4
 
-// ChainRules returns the handles and expressions of a chain's rules. ns is the file descriptor of a network namespace, or
+// Rules returns the handles and expressions of a chain's rules. ns is the file descriptor of a network namespace, or
 // 0 for the caller's. An expression is nil unless decodeExpression knows it.
 //
 // Upstream: google/nftables 0.3.0 fails for the whole chain if one rule has "ct original" or "ct reply".
-func ChainRules(ns int, chain *nftables.Chain) ([]*nftables.Rule, error) {
+func Rules(ns int, chain *nftables.Chain) ([]*nftables.Rule, error) {
 	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{NetNS: ns})
 	if err != nil {
 		return nil, fmt.Errorf("open netfilter socket: %w", err)
