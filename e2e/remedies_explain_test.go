@@ -177,9 +177,10 @@ const (
 var hostAccessCases = []remedyCase{
 	{
 		cause: "no-host-access", when: "for one port", question: "host web:80",
-		asksThen: `host $(weft status endpoints | grep -o '127\.0\.0\.1:[0-9]*')`,
+		asksThen: "host " + portOnLoopback,
 		setUp:    shell(lanWithoutAccess + startOnLAN),
 		types:    []string{"weft publish web"},
+		undo:     shell("weft unpublish web " + portOnLoopback),
 	},
 	{
 		cause: "no-host-access", question: "host web:80",
@@ -202,6 +203,9 @@ var hostAccessCases = []remedyCase{
 		says:  []string{ownNetwork, opensHostAccessText}, types: []string{createNetwork},
 	},
 }
+
+// portOnLoopback finds the address and port that weft has chosen on 127.0.0.1, in a script.
+const portOnLoopback = `$(weft status endpoints | grep -o '127\.0\.0\.1:[0-9]*')`
 
 var startWebAndDB = shell("network shop; start web --network shop; start db --network shop")
 

@@ -50,7 +50,7 @@ var networkOptionCases = []remedyCase{
 	{
 		finding: "engine-egress", when: "in Compose",
 		setUp: inOrder(needsCompose1, composeUp("{"+redTenant+", driver_opts: {policy: closed, egress: engine}}")),
-		says:  []string{"`internal: true`", "without the option egress", "which will be deleted"},
+		says:  []string{"`internal: true`", "without the option egress", "recreating deletes"},
 		first: composeEdit("{" + redTenant + ", driver_opts: {policy: closed}, internal: true}"),
 		types: []string{"docker-compose down"},
 		check: shell(`test -z "$(docker exec web ip route | grep default)"`),
