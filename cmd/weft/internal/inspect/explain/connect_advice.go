@@ -30,8 +30,8 @@ func (f *Facts) joinAdvice() string {
 	if f.To.alias != "" {
 		receiver = fmt.Sprintf("docker network connect --alias %s %s %s", f.To.alias, network, f.To.Name)
 	}
-	advice := fmt.Sprintf("give these two a network of their own, on which they reach each other at all ports: %s && %s",
-		f.newNetworkCommand(network, isolatedFlags, f.From.Name), receiver)
+	advice := fmt.Sprintf("give these two a network of their own, on which they reach each other at all ports%s: %s && %s",
+		f.bypassedPolicies(), f.newNetworkCommand(network, isolatedFlags, f.From.Name), receiver)
 	switch {
 	case slices.ContainsFunc(f.commonNetworks(), func(name string) bool { return name != "bridge" }): // The plain name may lead there.
 		advice += "; then use the name " + f.To.Name + "." + network
@@ -39,6 +39,21 @@ func (f *Facts) joinAdvice() string {
 		advice += "; then use the name " + f.To.Name
 	}
 	return advice + composeReminder(f.From, f.To)
+}
+
+// bypassedPolicies returns a clause about the networks of the two containers that have a policy, which a new network lacks.
+func (f *Facts) bypassedPolicies() string {
+	var names []string
+	for _, e := range slices.Concat(f.From.Endpoints, f.To.Endpoints) {
+		n, _ := f.network(e.Network)
+		if n.Options["policy"] != "" && !slices.Contains(names, e.NetworkName) {
+			names = append(names, e.NetworkName)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return ", whatever the policy of network " + strings.Join(names, " or ") + " says"
 }
 
 // composeReminder returns a clause about the Compose file if one of the containers has one.

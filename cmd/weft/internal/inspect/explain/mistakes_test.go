@@ -140,3 +140,10 @@ func TestPolicyAdviceHasACommandOnlyIfOneMoreRuleOpensThePath(t *testing.T) {
 		}
 	}
 }
+
+func TestOwnNetworkAdviceNamesThePolicyThatItBypasses(t *testing.T) {
+	f := facts()
+	wantText(t, f.joinAdvice(), "at all ports: docker network create")
+	f.Networks[0].Options = map[string]string{"policy": "closed"}
+	wantText(t, f.joinAdvice(), "at all ports, whatever the policy of network blue says: docker network create")
+}
