@@ -55,6 +55,21 @@ func TestStoredJournalIsFinished(t *testing.T) {
 	}
 }
 
+// The file is from an update on Docker 29, which was killed after Compose had removed a member. It must never change.
+func TestStoredJournalNamesRemovedMember(t *testing.T) {
+	j, err := loadJournal("testdata/ended-member-journal.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if j.Stopped.IsZero() || len(j.Ended) != 1 {
+		t.Fatalf("the journal is incomplete: %+v", j)
+	}
+	const want = "another program has removed web; to create it again, type: cd /run/shop && docker compose -f compose.yaml -p shop up -d web"
+	if got := strings.Join(describeEnded(j.Ended[0], nil), "; "); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestDamagedJournalIsNamed(t *testing.T) {
 	for _, text := range []string{"", "{", "null", `{"From":{"Name":"proxy"}}`} {
 		err := planWithJournal(t, []byte(text)).readJournal()
