@@ -140,6 +140,7 @@ func updateStartsAppAfterDatabase(t *testing.T, h sharedHost) {
 
 func updateRestartsSidecarAfterItsOwner(t *testing.T, h sharedHost) {
 	t.Helper()
+	harness.OnlyNightly(t, "a rare event during an update")
 	h.e.WeftNetwork(t, "shop")
 	h.e.Run(t, "vpn", "--network", "shop")
 	h.docker(t, "run -d --name side --network container:vpn "+harness.Image+" /probe serve tcp:81")
@@ -187,6 +188,7 @@ func rollbackNamesDownContainers(t *testing.T, h sharedHost) {
 
 func rollbackStartsOthersIfOneCannotConnect(t *testing.T, h sharedHost) {
 	t.Helper()
+	harness.OnlyNightly(t, "a rare event during an update")
 	h.e.WeftNetwork(t, "shop")
 	h.e.Run(t, "db", "--network", "shop")
 	h.e.Run(t, "app", "--network", "shop")
@@ -203,6 +205,7 @@ func rollbackStartsOthersIfOneCannotConnect(t *testing.T, h sharedHost) {
 
 func repeatedUpdateNamesRemovedMember(t *testing.T, h sharedHost) {
 	t.Helper()
+	harness.OnlyNightly(t, "a rare event during an update")
 	h.e.WeftNetwork(t, "shop")
 	h.e.Run(t, "db", "--network", "shop")
 	h.e.Run(t, "extra", "--network", "shop")

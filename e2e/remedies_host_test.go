@@ -19,10 +19,10 @@ const publishedWeb = "network shop --subnet " + net1 + "; start web --network sh
 
 var hostCases = []remedyCase{
 	{
-		finding: "firewall-closes", beforeLanding: true,
-		setUp: shell(publishedWeb),
-		fault: inOrder(shell("nft 'table inet own { chain forward { type filter hook forward priority 0; policy drop; }; }'"), webIsClosed),
-		says:  []string{"host_firewall=true", "opens the published ports"}, types: []string{"nft insert rule"},
+		finding: "firewall-closes",
+		setUp:   shell(publishedWeb),
+		fault:   inOrder(shell("nft 'table inet own { chain forward { type filter hook forward priority 0; policy drop; }; }'"), webIsClosed),
+		says:    []string{"host_firewall=true", "opens the published ports"}, types: []string{"nft insert rule"},
 		check: webIsOpen,
 		undo:  shell("nft delete table inet own"),
 	},

@@ -21,8 +21,8 @@ var pluginRemedies = []remedySite{
 
 var onlyPluginCases = []remedyCase{
 	{
-		finding: "plugin-down", beforeLanding: true,
-		setUp: startsShop, fault: shell("docker plugin disable -f weft"),
+		finding: "plugin-down",
+		setUp:   startsShop, fault: shell("docker plugin disable -f weft"),
 		types: []string{"docker plugin enable weft"}, check: shopSurvivesRestart,
 	},
 	{
@@ -37,7 +37,7 @@ var onlyPluginCases = []remedyCase{
 		types: []string{"mv ", "weft set --restart", "weft network restore"}, check: shopSurvivesRestart,
 	},
 	{
-		finding: "unclaimed", when: "with lost endpoints", beforeLanding: true,
+		finding: "unclaimed", when: "with lost endpoints",
 		setUp: startsShop, fault: losesEndpoints,
 		types: []string{"weft network restore"}, check: shopSurvivesRestart,
 	},
