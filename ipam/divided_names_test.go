@@ -30,59 +30,6 @@ func TestDividedHostsAvoidAddressesOfRemovedNetworks(t *testing.T) {
 	})
 }
 
-// Containers of docker run --rm fill a pool with the addresses of generated names.
-func TestDividedGeneratedNamesOfAllHostsLoseTheirAddressesFirst(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		l, all := newSites(t, 2)
-		play(t, l, all, div29, `
-			alpha: pool local 10.44.0.0/29 space=blue -> P
-			beta: pool local 10.44.0.0/29 space=blue -> P
-			alpha: addr P for eager_turing -> 10.44.0.1/29
-			alpha: addr P for db -> 10.44.0.2/29
-			alpha: addr P for brave_turing -> 10.44.0.3/29
-			beta: addr P for web -> 10.44.0.4/29
-			beta: addr P for happy_turing -> 10.44.0.5/29
-			beta: addr P for cache -> 10.44.0.6/29
-			alpha: free P 10.44.0.1 -> ok
-			alpha: free P 10.44.0.2 -> ok
-			beta: free P 10.44.0.4 -> ok
-			beta: free P 10.44.0.5 -> ok
-			beta: addr P for new -> 10.44.0.5/29
-			beta: addr P for newer -> 10.44.0.1/29
-			beta: addr P for web -> 10.44.0.4/29
-			alpha: addr P for db -> 10.44.0.2/29`)
-	})
-}
-
-func TestDividedConcurrentStartsTakeAddressesOfGeneratedNames(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		l, all := newSites(t, 2)
-		play(t, l, all, div24, `
-			alpha: pool local 10.44.0.0/24 space=blue -> P
-			beta: pool local 10.44.0.0/24 space=blue -> P
-			beta: addr P for web -> 10.44.0.251/24
-			beta: addr P for happy_turing -> 10.44.0.252/24
-			beta: addr P for db -> 10.44.0.253/24
-			beta: addr P for cache -> 10.44.0.254/24
-			beta: free P 10.44.0.251 -> ok
-			beta: free P 10.44.0.252 -> ok`)
-		adjectives := []string{"eager", "brave", "bold", "busy", "clever"}
-		surnames := []string{"turing", "hopper", "curie", "bohr", "euler"}
-		for n := range 250 {
-			name := fmt.Sprintf("%s_%s%d", adjectives[n/50], surnames[n/10%5], n%10)
-			play(t, l, all, div24, fmt.Sprintf("alpha: addr P for %s -> 10.44.0.%d/24\nalpha: free P 10.44.0.%[2]d -> ok", name, n+1))
-		}
-		var starts sync.WaitGroup
-		for n := range 50 {
-			starts.Go(func() { play(t, l, all, div24, fmt.Sprintf("beta: addr P for app%d -> 10.44.0.…", n)) })
-		}
-		starts.Wait()
-		play(t, l, all, div24, "beta: addr P for web -> 10.44.0.251/24")
-	})
-}
-
 // fullBlock is a script that fills beta's block, and stops web.
 const fullBlock = `
 	alpha: pool local 10.44.0.0/24 space=blue -> P

@@ -72,10 +72,7 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 	r.relist = func(ctx context.Context, p *pool) error {
 		ctx, cancel := withResponseMargin(ctx) // leave time to record a name's address even if other hosts hang
 		defer cancel()
-		refused = p.moreBlocks(ctx, r.id, false)
-		if peersAreFull(ctx, refused) {
-			refused = p.findAddressOfGeneratedName(ctx, r)
-		}
+		refused = p.obtainBlocks(ctx, r)
 		peersMayHaveFree = !peersAreFull(ctx, refused)
 		return nil // there may still be addresses that are held back
 	}
@@ -115,13 +112,15 @@ func peersAreFull(ctx context.Context, refused error) bool {
 	return refused != nil && ctx.Err() == nil && !divided.OwnerAway(refused)
 }
 
-// findAddressOfGeneratedName obtains the address of a generated name from another host, unless this one has such an
-// address. A concurrent request may take either.
-func (p *pool) findAddressOfGeneratedName(ctx context.Context, r addressRequest) error {
-	if p.keepsForGeneratedName(r) {
-		return nil
+// obtainBlocks is for a request that finds no free address. If a generated name can give way on this host, the host
+// takes no more than its fair share from the others. The result is nil if the request has an address to try, which a
+// concurrent request may take first.
+func (p *pool) obtainBlocks(ctx context.Context, r addressRequest) error {
+	if !p.keepsForGeneratedName(r) {
+		return p.moreBlocks(ctx, r.id, false)
 	}
-	return obtainInRange(ctx, r.id, p.blocks.MoreOfGeneratedNames)
+	_ = obtainInRange(ctx, r.id, p.blocks.RestOfShare) // if this fails, the generated name gives way
+	return nil
 }
 
 // keepsForGeneratedName reports whether a request can take the address of a generated name on this host.

@@ -52,21 +52,18 @@ func (l *Ledger) Get(ctx context.Context, a netip.Addr, auxiliary bool) error {
 	return err
 }
 
-// More obtains more addresses, inside sub if that is valid. If withBound is set, other hosts may also give addresses that
-// are bound to a name.
+// More obtains more addresses, inside sub if that is valid. If no host has a free one, it obtains one that is kept for a
+// generated name. If withBound is set, other hosts may also give addresses that are bound to any other name.
 func (l *Ledger) More(ctx context.Context, sub netip.Prefix, withBound bool) error {
-	q := request{Sub: sub, Kept: withBound}
-	if withBound { // each further address could cost a name its own
-		q.Most = 1
+	q := request{Sub: sub}
+	if withBound {
+		q.Kept = true
+		q.Most = 1 // each further address could cost a name its own
 	} else {
+		q.Generated = true
 		q.Most = max(l.Map().Share(l.host), l.fairShare(l.requestedRange(q)))
 	}
 	return l.obtain(ctx, q)
-}
-
-// MoreOfGeneratedNames obtains one address, inside sub if that is valid. It may be bound to a generated name.
-func (l *Ledger) MoreOfGeneratedNames(ctx context.Context, sub netip.Prefix) error {
-	return l.obtain(ctx, request{Sub: sub, Most: 1, Generated: true})
 }
 
 // obtain gets addresses from other hosts, and returns an error that says why none gave any.
@@ -86,14 +83,27 @@ func (l *Ledger) obtain(ctx context.Context, q request) error {
 	if l.asked.at.After(start) && reflect.DeepEqual(l.asked.of, q) && !got(l.state().Map) {
 		return l.asked.err
 	}
-	err := l.askOwnersLocked(ctx, q, got, false)
+	err := l.askForFreeFirstLocked(ctx, q, got, false)
 	for errors.Is(err, ErrUnreachable) && time.Since(start) < l.in.Hello && supervise.Sleep(ctx, askPause) {
-		err = l.askOwnersLocked(ctx, q, got, true)
+		err = l.askForFreeFirstLocked(ctx, q, got, true)
 	}
 	if ctx.Err() == nil {
 		l.asked = outcome{q, time.Now(), err}
 	}
 	return err
+}
+
+// askForFreeFirstLocked is like askOwnersLocked, but asks for the address of a generated name only if no host gives a
+// free one. l.asking is held.
+func (l *Ledger) askForFreeFirstLocked(ctx context.Context, q request, got func(blocks.Map) bool, again bool) error {
+	onlyFree := q
+	onlyFree.Generated = false
+	err := l.askOwnersLocked(ctx, onlyFree, got, again)
+	if err == nil || !q.Generated || ctx.Err() != nil {
+		return err
+	}
+	q.Most = 1
+	return l.askOwnersLocked(ctx, q, got, again)
 }
 
 // ErrUnreachable means that a member of the cluster did not respond. It may have transferred addresses all the same.
@@ -254,11 +264,12 @@ func gained(had, now []netipx.IPRange) bool {
 func (l *Ledger) transfer(ctx context.Context, to string, q request) error {
 	var lost []book.Binding
 	var of *served
+	share := l.fairShare(l.requestedRange(q))
 	err := l.change(ctx, func(h *ledgerRecord) error {
 		if q.Map != nil && !slices.Equal(h.Map.Of(to), q.Map.Of(to)) {
 			return nil // the requester has not seen an earlier transfer yet
 		}
-		r, err := l.spareLocked(h, to, q)
+		r, err := l.spareLocked(h, to, q, share)
 		if err != nil {
 			return err
 		}
@@ -281,8 +292,9 @@ func (l *Ledger) transfer(ctx context.Context, to string, q request) error {
 	return err
 }
 
-// spareLocked returns the addresses to give to a host; the pool and the ledger are locked.
-func (l *Ledger) spareLocked(h *ledgerRecord, to string, q request) (r netipx.IPRange, err error) {
+// spareLocked returns the addresses to give to a host. share is this host's fair share of the requested range. The pool
+// and the ledger are locked.
+func (l *Ledger) spareLocked(h *ledgerRecord, to string, q request, share uint64) (r netipx.IPRange, err error) {
 	if a := q.Want; a.IsValid() {
 		switch {
 		case h.Map.Owner(a) == "":
@@ -305,24 +317,14 @@ func (l *Ledger) spareLocked(h *ledgerRecord, to string, q request) (r netipx.IP
 		}
 		return r, nil
 	}
-	used := l.usedLocked(h, !q.Kept)
-	if q.Generated && len(h.Map.Blocks)+2 <= manyBlocks { // a single address can cut a block in three
-		used = l.withoutGeneratedLocked(used)
+	r, ok := h.Map.Spare(l.host, l.requestedRange(q), l.usedLocked(h, !q.Kept), q.Most)
+	if !ok {
+		r, ok = l.spareOfGeneratedNamesLocked(h, q, share)
 	}
-	r, ok := h.Map.Spare(l.host, l.requestedRange(q), used, q.Most)
 	if !ok {
 		return r, refusal(refusedFull)
 	}
 	return r, nil
-}
-
-// withoutGeneratedLocked removes from a result of usedLocked the addresses that are kept for a generated name, and for
-// no other. The pool and the ledger are locked.
-func (l *Ledger) withoutGeneratedLocked(used []netip.Addr) []netip.Addr {
-	saved := l.savedHere()
-	return slices.DeleteFunc(used, func(a netip.Addr) bool {
-		return l.pool.KeptForThrowaway(a) && l.pool.ReservedFor(a) == "" && !slices.Contains(saved, a)
-	})
 }
 
 // sole reports whether no other host owns blocks.

@@ -18,6 +18,7 @@ const (
 	closedOverlay = "shop"   // the same with webToDB
 	rangedOverlay = "ranges" // each host has a range of its own
 	sharedLAN     = "lan"    // macvlan, with one pool for all hosts
+	cronOverlay   = "cron"   // a small overlay that has only one-off containers
 )
 
 // webToDB is the only rule of the closed networks in a cluster and in a swarm.
@@ -25,7 +26,7 @@ const webToDB = "web -> db udp 80"
 
 var (
 	clusterHosts    = []string{"host1", "host2", "host3"}
-	clusterNetworks = []string{sharedOverlay, closedOverlay, rangedOverlay, sharedLAN}
+	clusterNetworks = []string{sharedOverlay, closedOverlay, rangedOverlay, sharedLAN, cronOverlay}
 )
 
 // clusterScenario is three hosts that share networks. A container's name is on one host at a time.
@@ -56,7 +57,12 @@ var clusterScenario = scenario{
 	},
 	commandsInARow: 6,
 	newModel:       func() stateMachine { return newClusterModel() },
-	drawNetworks:   func(t *rapid.T) []string { return shuffled(t, clusterNetworks)[:2] },
+	drawNetworks:   drawClusterNetworks,
+}
+
+// drawClusterNetworks chooses the networks for single commands. Only [drawCronJobs] uses cronOverlay.
+func drawClusterNetworks(t *rapid.T) []string {
+	return shuffled(t, []string{sharedOverlay, closedOverlay, rangedOverlay, sharedLAN})[:2]
 }
 
 // clusterConfigOf returns what a user types for a network on a host.
@@ -75,6 +81,8 @@ func clusterConfigOf(network, host string) networkConfig {
 		c.options["policy"] = policyClosed
 		c.options["allow"] = webToDB
 		c.groups = true
+	case cronOverlay:
+		c.subnet = fmt.Sprintf("10.%d.0.0/28", number)
 	case rangedOverlay:
 		first := 10 * (1 + slices.Index(clusterHosts, host))
 		c.ipamOptions = map[string]string{"range": fmt.Sprintf("10.%d.0.%d-%d", number, first, first+5)}
@@ -132,11 +140,12 @@ func (m *clusterModel) possible(e Event) bool {
 	hasNetwork := m.networks[place{e.Network, e.Host}]
 	switch e.Kind {
 	case up:
-		return !hasNetwork
+		getsShare := m.complete() || e.Network != cronOverlay // The promise for cron jobs needs that.
+		return !hasNetwork && getsShare
 	case down, oneOff:
 		return hasNetwork
 	case run:
-		return hasNetwork && !exists
+		return hasNetwork && !exists && e.Network != cronOverlay
 	case stop, start:
 		return exists && c.started == (e.Kind == stop)
 	case remove, recreate:
@@ -178,7 +187,7 @@ func (m *clusterModel) apply(e Event) {
 }
 
 func (m *clusterModel) drawSequence(t *rapid.T, networks []string) []Event {
-	sequences := [][]Event{drawBlackout(t, clusterHosts), m.drawRedeploy(t, pick(t, networks)), m.drawDrain(t)}
+	sequences := [][]Event{drawBlackout(t, clusterHosts), m.drawRedeploy(t, pick(t, networks)), m.drawDrain(t), drawCronJobs(t)}
 	return pick(t, sequences)
 }
 
@@ -195,6 +204,26 @@ func (m *clusterModel) drawRedeploy(t *rapid.T, network string) []Event {
 		}
 	}
 	return events
+}
+
+// drawCronJobs runs more one-off containers on one host than the pool has addresses. Then that host dies, and another
+// one runs a job.
+func drawCronJobs(t *rapid.T) []Event {
+	const jobs = 14
+	var events []Event
+	for _, host := range shuffled(t, clusterHosts) {
+		events = append(events, Event{Kind: up, Network: cronOverlay, Host: host})
+	}
+	hosts := shuffled(t, clusterHosts)
+	busy, other := hosts[0], hosts[1]
+	for range jobs {
+		events = append(events, Event{Kind: oneOff, Network: cronOverlay, Host: busy})
+	}
+	return append(events,
+		Event{Kind: powerCut, Host: busy},
+		Event{Kind: oneOff, Network: cronOverlay, Host: other},
+		Event{Kind: boot, Host: busy},
+	)
 }
 
 // drawDrain moves the containers off a host, reboots it, and moves them back.

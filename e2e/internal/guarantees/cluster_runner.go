@@ -115,10 +115,11 @@ func (r *clusterRunner) play(e Event) error {
 	return nil
 }
 
-// withOtherHosts runs a command that may need the other hosts. A refusal is excused while one is away. Otherwise the
-// command is repeated, because hosts that have just returned may not have met yet.
-func (r *clusterRunner) withOtherHosts(command func() error) (done bool, err error) {
-	if !r.model.complete() {
+// withOtherHosts runs a command for a network, which may need the other hosts. A refusal is excused while one is away,
+// except on cronOverlay: one-off containers take no host's share. Otherwise the command is repeated, because hosts that
+// have just returned may not have met yet.
+func (r *clusterRunner) withOtherHosts(network string, command func() error) (done bool, err error) {
+	if !r.model.complete() && network != cronOverlay {
 		done = command() == nil
 		if !done {
 			r.excused++
@@ -132,7 +133,13 @@ func (r *clusterRunner) withOtherHosts(command func() error) (done bool, err err
 }
 
 func (r *clusterRunner) createNetwork(e Event) error {
-	done, err := r.withOtherHosts(func() error { return r.hosts[e.Host].createNetwork(clusterConfigOf(e.Network, e.Host)) })
+	if e.Network == cronOverlay { // A host gets its share from the hosts that it reaches now.
+		if err := r.eventually(r.checkHostsMet); err != nil {
+			return err
+		}
+	}
+	config := clusterConfigOf(e.Network, e.Host)
+	done, err := r.withOtherHosts(e.Network, func() error { return r.hosts[e.Host].createNetwork(config) })
 	if done {
 		r.model.apply(e)
 	}
@@ -159,7 +166,7 @@ func (r *clusterRunner) startContainer(e Event) (err error) {
 		_ = command() // It needs no other host, so the next check reports a refusal.
 		return nil
 	}
-	c.started, err = r.withOtherHosts(command)
+	c.started, err = r.withOtherHosts(c.network, command)
 	return err
 }
 
@@ -168,7 +175,7 @@ func (r *clusterRunner) runOneOff(p place) error {
 		return err
 	}
 	name, q := r.nextGeneratedName(), r.hosts[p.host]
-	done, err := r.withOtherHosts(func() error { return q.run(name, onNetwork(p.network)) })
+	done, err := r.withOtherHosts(p.network, func() error { return q.run(name, onNetwork(p.network)) })
 	defer q.remove(name)
 	if !done {
 		return err
