@@ -3,6 +3,7 @@
 package daemon
 
 import (
+	"net/netip"
 	"testing"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
@@ -60,4 +61,17 @@ func TestDevicesAddressIsNotRequestedDespiteOffer(t *testing.T) {
 	l.want("its own address", l.runOnce(pool, "wiki", own, ""), "")
 	l.contains("a mistyped address", l.runOnce(pool, "wiki", printer, ""), "used on the LAN")
 	l.want("without --ip", l.request(pool, "", "wiki"), own+"/24")
+}
+
+// dnsmasq would grant the typed address, and then refuse every renewal.
+func TestTypedAddressIsRefusedIfServerReservesAnotherForMAC(t *testing.T) {
+	t.Parallel()
+	const reserved, typed, mac = "10.77.0.170", "10.77.0.160", "02:00:00:00:00:33"
+	l := newLAN(t)
+	l.config.Reservations = []dhcptest.Reservation{{MAC: mac, Address: netip.MustParseAddr(reserved)}}
+	dhcptest.Start(t, dhcptest.Dnsmasq, l.router, l.config)
+	pool := l.startWithNetwork(`"dhcp":"lan0"`)
+	l.contains("the first start", l.runOnce(pool, "nas", typed, mac), reserved)
+	l.contains("the second start", l.runOnce(pool, "nas", typed, mac), reserved)
+	l.want("the reserved address", l.runOnce(pool, "nas", reserved, mac), "")
 }

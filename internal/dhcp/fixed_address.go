@@ -10,9 +10,12 @@ import (
 // offers a client its previous address even after a release, but grants any free one. Unless the server grants the
 // address, the error is that of the offer.
 //
+// dnsmasq grants the address even if it reserves another for the client, but then refuses every renewal. So the lease
+// is renewed at once.
+//
 // record is called only after the DHCPACK, so that no crash leaves a record of an address that may be another device's.
 //
-// Upstream: seen on Kea 2.6.3 (not 2.2.0).
+// Upstream: seen on Kea 2.6.3 (not 2.2.0), and dnsmasq 2.90.
 func (x *exchange) requestDespiteOffer(ctx context.Context, s Identity, a netip.Addr, offerErr error, record func(Lease) error) (Lease, error) {
 	refusal, ok := errors.AsType[*refusalError](offerErr)
 	if !ok || !s.Insist() {
@@ -30,7 +33,13 @@ func (x *exchange) requestDespiteOffer(ctx context.Context, s Identity, a netip.
 	if err != nil {
 		return Lease{}, offerErr
 	}
-	if err := record(l); err != nil {
+	_, err = x.client.Extend(ctx, x.link, s, l)
+	if errors.Is(err, ErrRefused) {
+		err = offerErr
+	} else {
+		err = record(l)
+	}
+	if err != nil {
 		_ = next.send(next.unconfirmedSenders(), release, l) // if this fails, the lease expires
 		return Lease{}, err
 	}

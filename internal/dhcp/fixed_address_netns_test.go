@@ -2,7 +2,9 @@ package dhcp
 
 import (
 	"errors"
+	"net"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
@@ -56,6 +58,19 @@ func TestInsistingClientRecordsNoUnacknowledgedAddress(t *testing.T) {
 			}
 		}
 		n.extend(identity(1), phone)
+	})
+}
+
+func TestInsistingClientIsRefusedIfServerReservesAnotherAddress(t *testing.T) {
+	client, reserved, want := identity(1), addr("10.77.0.170"), addr("10.77.0.160")
+	cfg := config4
+	cfg.Reservations = []dhcptest.Reservation{{MAC: net.HardwareAddr(client.MAC[:]).String(), Address: reserved}}
+	onEach(t, cfg, func(n *lan) {
+		_, err := retryingClient().Acquire(n.Context(), "lan0", insisting(client), want, lan4)
+		if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), reserved.String()) {
+			n.Fatalf("got %v; want a refusal that names %s", err, reserved)
+		}
+		n.wantFree(want)
 	})
 }
 
