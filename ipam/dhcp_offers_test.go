@@ -85,6 +85,18 @@ func TestOfferOfAnotherNetworksAddressIsRejected(t *testing.T) {
 	}
 }
 
+// web has started at its reserved address without a server. No renewal runs here, so the start of db itself has to
+// lease that address for web, or the server would offer it again.
+func TestOfferOfReservedAddressInUseLeasesItAtOnce(t *testing.T) {
+	l := newDHCPHost(t, map[string]string{"reserve.web": firstLeased})
+	server := l.reboot(time.Minute, dhcp.ErrSilent)
+	l.startContainer("web", "", firstLeased)
+	server.err = nil
+	l.after(time.Minute)
+	l.startContainer("db", "", secondLeased)
+	l.wantAtServer(firstLeased, secondLeased)
+}
+
 // A second DHCP server on the LAN does not take over the leases of the first before T2, from when on any server may
 // reply.
 func TestSecondDHCPServerTakesOverLeaseOnlyAfterT2(t *testing.T) {

@@ -110,6 +110,7 @@ func (r *runner) checkRenewed(active *lanRun) error {
 	})
 	active.confirmed = true
 	active.awaitsLease = false
+	r.routerHasAnswered(active.network)
 	r.client(active.container).validUntil = r.now().Add(fresh - timeMargin)
 	return err
 }

@@ -35,7 +35,7 @@ type dhcpClient struct {
 	validUntil     time.Time // at least
 	expiredAfter   time.Time // at the latest
 	heldAtShutdown bool      // it was certainly valid when the engine went down, during this event
-	outlivesExpiry bool      // it may be used after its expiry; that an answer ends this is left to ipam's tests
+	outlivesExpiry bool      // it may be used after its expiry, until the router answers in its network
 
 	// These say whether the router has that lease while the name does not run.
 	mustHold, mayHold bool
@@ -70,6 +70,15 @@ func (r *runner) routerForgets() {
 	for _, last := range r.runs {
 		last.confirmed = false
 		last.leased6 = false
+	}
+}
+
+// routerHasAnswered ends the use of a network's expired leases: later silence may be that of a full server.
+func (r *runner) routerHasAnswered(network string) {
+	for _, c := range r.clients {
+		if c.network == r.model.networks[network] {
+			c.outlivesExpiry = false
+		}
 	}
 }
 
@@ -136,6 +145,9 @@ func (r *runner) checkLeasedStart(started *lanRun) error {
 		return violationf(leasesAreValid, "%s has started with %s, for which it has no valid lease", name, started.ip)
 	}
 	r.recordLease(started)
+	if r.routerIsAsked() {
+		r.routerHasAnswered(started.network)
+	}
 	return nil
 }
 
