@@ -43,6 +43,7 @@ func TestReleased(t *testing.T) {
 	}{
 		{"engine", released.WriteEngine},
 		{"between bridges", released.WriteBetweenBridges},
+		{"changed MAC", released.WriteChangedMAC},
 		{"closed ports", released.WriteClosedPorts},
 		{"identities", released.WriteIdentities},
 		{"LAN changes", released.WriteLANChanges},

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -54,6 +55,17 @@ func (i *IPAM) useChosenMAC(ctx context.Context, q *leaseRequest) {
 	}
 	q.ownMAC = own
 	q.record.Station.MAC = mac
+}
+
+// expectedIdentity returns the identity that a request's client will probably have once its endpoint exists. One that
+// cannot ask with the MAC address of its last container is expected to get that again.
+func (i *IPAM) expectedIdentity(q *leaseRequest, idle leases.Record) dhcp.Identity {
+	client := q.record.Station
+	hasReservedMAC := q.pool.reservationOf(q.record.Key).MAC != options.MAC{}
+	if !hasReservedMAC && !i.mayReuseMAC(q.pool, q.record.Key) {
+		client.MAC = idle.Station.MAC
+	}
+	return client
 }
 
 // macInUse reports whether a running container on a pool's LAN has a lease for a MAC address.

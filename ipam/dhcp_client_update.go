@@ -85,10 +85,11 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 		if lease, err = p.leases.Change(ctx, old, client, lease); err != nil {
 			return i.explainFailedChange(p, l.Key, err)
 		}
+		i.dhcp.RecordGrant(ctx, a, s)
 	}
 	p.mu.Lock()
 	before := l.Record
-	l.SetClient(s)
+	l.Station = s
 	l.Took(lease)
 	after := l.Record
 	// Make the lease due, so that the next renewal carries the new settings. DHCPv6 knows neither MAC addresses nor

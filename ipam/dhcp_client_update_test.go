@@ -2,7 +2,6 @@ package ipam
 
 import (
 	"context"
-	"encoding/binary"
 	"net/netip"
 	"reflect"
 	"strings"
@@ -46,59 +45,6 @@ func TestLeaseIsNotRenewedWhileItsMACChanges(t *testing.T) {
 	}
 	if got := l.do("free " + leasedPool + " " + strings.TrimSuffix(a.String(), "/24")); got != "ok" || len(l.server.leases) > 0 {
 		t.Errorf("%s, left %v", got, l.server.leases)
-	}
-}
-
-// serverByMAC is a DHCP server that ignores client identifiers.
-type serverByMAC struct{ *outage }
-
-func identifiedByMAC(client dhcp.Identity) dhcp.Identity {
-	client.IAID = binary.BigEndian.Uint32(client.MAC[2:])
-	return client
-}
-
-func (s serverByMAC) AcquireAfter(
-	ctx context.Context, link string, client dhcp.Identity, want netip.Addr, within netip.Prefix, first func(dhcp.Lease) error,
-) (dhcp.Lease, error) {
-	return s.outage.AcquireAfter(ctx, link, identifiedByMAC(client), want, within, first)
-}
-
-func (s serverByMAC) Extend(ctx context.Context, link string, client dhcp.Identity, l dhcp.Lease) (dhcp.Lease, error) {
-	return s.outage.Extend(ctx, link, identifiedByMAC(client), l)
-}
-
-func (s serverByMAC) Release(ctx context.Context, link string, client dhcp.Identity, l dhcp.Lease) error {
-	return s.outage.Release(ctx, link, identifiedByMAC(client), l)
-}
-
-func TestMACChangedWithoutServerGetsTheLeaseLater(t *testing.T) {
-	subnet, a := netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(firstLeased)
-	for name, then := range map[string]func(*dhcpHost){
-		"while the container runs": func(l *dhcpHost) { l.run() },
-		"at its next start": func(l *dhcpHost) {
-			l.stopContainers(firstLeased)
-			l.startContainer("nas", firstLeased, firstLeased)
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			l, server := newPendingHost(t)
-			l.dhcp.Servers = serverByMAC{server}
-			server.err = nil
-			l.startContainer("nas", firstLeased, firstLeased)
-			l.stopContainers(firstLeased)
-			server.err = dhcp.ErrSilent
-			l.startContainer("nas", firstLeased, firstLeased)
-			if err := l.SetDHCPClient(t.Context(), "lan0", subnet, a, nasMAC, nil); err != nil {
-				t.Fatal(err)
-			}
-
-			server.err = nil
-			l.after(time.Minute)
-			then(l)
-			if got, want := l.server.leases[a].station, identifiedByMAC(dhcp.Identity{MAC: nasMAC}).IAID; got != want {
-				t.Errorf("the server has leased the address to client %x, want %x", got, want)
-			}
-		})
 	}
 }
 

@@ -97,11 +97,11 @@ func (i *IPAM) releaseIdle(ctx context.Context, idle []idleLease) {
 	}
 }
 
-// clearWay releases the idle leases in the way of a fixed address, and waits until the server can grant it.
-func (i *IPAM) clearWay(ctx context.Context, fixed netip.Addr, obstacles []idleLease) {
+// clearWay releases the idle leases in the way of an address, and waits until the server can grant it.
+func (i *IPAM) clearWay(ctx context.Context, wanted netip.Addr, obstacles []idleLease) {
 	i.releaseIdle(ctx, obstacles)
-	if slices.ContainsFunc(obstacles, func(l idleLease) bool { return l.Address == fixed }) {
-		i.dhcp.AwaitRelease(ctx, fixed)
+	if slices.ContainsFunc(obstacles, func(l idleLease) bool { return l.Address == wanted }) {
+		i.dhcp.AwaitRelease(ctx, wanted)
 	}
 }
 

@@ -56,6 +56,7 @@ func (i *IPAM) completePendingLocked(ctx context.Context, p *pool, l *leases.Lea
 	l.Took(got)
 	p.mu.Unlock()
 	p.leases.Granted(got)
+	i.dhcp.RecordGrant(ctx, a, client)
 	if err := p.leases.Put(ctx, l); err != nil {
 		return err
 	}

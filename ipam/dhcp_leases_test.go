@@ -437,8 +437,10 @@ func TestLeasesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 		})
 		l.do("unpool " + leasedPool)
 		left, err := l.left()
-		// Like its client, the displacement of a name outlives the network.
-		left = slices.DeleteFunc(left, func(rec store.Record) bool { return strings.HasPrefix(rec.Key, displacedKeys) })
+		// Like its client, the displacement of a name outlives the network. So does the identity of a lease.
+		left = slices.DeleteFunc(left, func(rec store.Record) bool {
+			return strings.HasPrefix(rec.Key, displacedKeys) || strings.HasPrefix(rec.Key, grantKeys)
+		})
 		if err != nil || len(left) > 1 || left[0].Key != "ipam/duid" {
 			r.Fatalf("left: %v %v", left, err)
 		}

@@ -49,6 +49,7 @@ func (i *IPAM) ask(ctx context.Context, q *leaseRequest, want netip.Addr) (netip
 	answer := answerIn(err)
 	if err == nil {
 		a := got.Address.Addr()
+		i.dhcp.RecordGrant(ctx, a, q.record.Station)
 		p.leases.ForgetClient(ctx, q.record.Key)
 		i.noteLeased(ctx, p, q.addressRequest, q.record.Key, a, q.rules.Fixed().IsValid())
 		return a, answer, nil

@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,7 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 		case dhcprules.Deny:
 			err = lan.denials[step.Address]
 		case dhcprules.Release:
-			i.clearWay(exchanges, q.rules.Fixed(), lan.idleAmong(step.Leases))
+			i.clearWay(exchanges, cmp.Or(q.rules.Fixed(), q.rules.Previous), lan.idleAmong(step.Leases))
 		case dhcprules.Restore:
 			i.restoreIdle(exchanges, p, step.Address)
 		case dhcprules.Forget:
@@ -154,6 +155,11 @@ func (i *IPAM) poolsBeside(p *pool) []*pool {
 func (i *IPAM) readLAN(ctx context.Context, q *leaseRequest) lanRecords {
 	p := q.pool
 	lan := lanRecords{idle: i.idleLeasesBeside(ctx, p, q.rules.Client), denials: map[netip.Addr]error{}}
+	for n, l := range lan.idle {
+		if l.Key == q.rules.Client {
+			lan.idle[n].OtherIdentity = i.dhcp.GrantedToOther(l.Record, i.expectedIdentity(q, l.Record))
+		}
+	}
 	lan.Idle = rulesOf(lan.idle)
 	lan.Static = q.static
 	lan.InUse = map[netip.Addr]bool{}

@@ -42,39 +42,18 @@ func (b *Book) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Leas
 	return got, &OtherAddressError{Link: link, MAC: s.MAC, Leased: a, Offered: has}
 }
 
-// SetClient gives the client of a lease new settings. The pool's lock is held.
-func (l *Lease) SetClient(client dhcp.Identity) {
-	if l.unconfirmed && l.acknowledged && l.formerClient == nil && l.Lease.Address.Addr().Is4() {
-		l.formerClient = new(l.Station)
-	}
-	l.Station = client
-}
-
 // completeChange follows a refused extension. If the client has changed while no server answered, it does what
-// [Book.Change] would have done: it releases the lease of the former client, and asks again.
+// [Book.Change] would have done: it releases the lease of the former identity, and asks again.
 func (b *Book) completeChange(ctx context.Context, l *Lease, refusal error) (dhcp.Lease, error) {
 	b.Lock()
-	former, client, had := l.formerClient, l.Station, l.Lease
+	had := l.Record
 	b.Unlock()
-	if former == nil {
+	client := had.Station
+	if !b.releaseFormerIdentity(ctx, had, client) {
 		return dhcp.Lease{}, refusal
 	}
-	b.host.ReleaseIdle(ctx, b.link, Record{Station: *former, Lease: had})
 	client.Running = true
-	return b.acquireRefused(ctx, client, had, refusal)
-}
-
-// releaseFormerClient comes before a client's request for an address. It completes a change of that client, if its
-// container has stopped before a server answered.
-func (b *Book) releaseFormerClient(ctx context.Context, client dhcp.Identity, a netip.Addr) {
-	b.Lock()
-	saved := b.saved[a]
-	b.Unlock()
-	if saved.formerClient == nil || saved.Station.IAID != client.IAID || !b.host.Idle(saved.Record).Releasable {
-		return
-	}
-	b.ReleaseIdle(ctx, Record{Station: *saved.formerClient, Lease: saved.Lease})
-	b.host.AwaitRelease(ctx, a)
+	return b.acquireRefused(ctx, client, had.Lease, refusal)
 }
 
 // offeredTo returns the address that a server offers to a client, or the zero Addr. The request names the pool's subnet,

@@ -53,3 +53,8 @@ func (b *Book) Reuse(key string, want netip.Addr, available func(key string, a n
 	l.Explicit = want.IsValid()
 	return l
 }
+
+// SetClient gives the client of a lease new settings. The pool's lock is held.
+//
+// Deprecated: Set the field Station.
+func (l *Lease) SetClient(client dhcp.Identity) { l.Station = client }

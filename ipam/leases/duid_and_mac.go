@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/duid"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam/internal/recordtable"
 )
 
 // Servers are the DHCP servers of the LANs. *dhcp.Client satisfies it.
@@ -59,6 +60,7 @@ type Host struct {
 	books    func() []*Book
 	hasDUID  bool // whether the field duid holds the DUID that is stored on disk
 	last     snapshot
+	grantees *recordtable.Table[grantee] // by address
 
 	// DeriveDUID returns the DUID for a host without one. If it is nil or returns nil, the DUID is random.
 	DeriveDUID func() []byte
@@ -88,6 +90,7 @@ func New(s Servers, d Disk, log logrus.FieldLogger, now func() time.Time, books 
 	return &Host{
 		Servers: s, Asleep: dhcp.Asleep, disk: d, log: log, now: now, books: books,
 		duid: duid.Random(), due: make(chan struct{}, 1), unansweredBy: map[serverGroup]silence{},
+		grantees: recordtable.New[grantee](d, grantKeys, now),
 	}
 }
 

@@ -62,7 +62,7 @@ func (b *Book) UseIdle(key string, a netip.Addr, silence error) *Lease {
 	}
 	l := &Lease{
 		Record: r.Record, Next: b.host.now().Add(confirmPause), Trouble: "not confirmed yet: " + silence.Error(),
-		acknowledged: true, unconfirmed: true, formerClient: r.formerClient,
+		acknowledged: true, unconfirmed: true,
 	}
 	l.Lease.Renew = unconfirmedRenew
 	b.Add(l)
@@ -110,13 +110,16 @@ func (b *Book) RestoreIdle(ctx context.Context, a netip.Addr) error {
 	if !ok {
 		return nil
 	}
+	if former, changed := b.host.formerIdentity(r.Record, r.Station); changed {
+		r.Record = former
+		r.Station.Idle = false
+	}
 	got, err := b.host.Acquire(ctx, b.link, r.Station, a, b.subnet)
 	if err != nil {
 		return err
 	}
 	r.Lease = got
 	r.released = false
-	r.formerClient = nil
 	b.logNew(r.Record)
 	return b.putSaved(ctx, r)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/ipam/internal/recordtable"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -70,8 +71,6 @@ type Lease struct {
 	// unconfirmed means that the lease is from before this boot or was reused, and that no server has confirmed it
 	// since.
 	unconfirmed bool
-	// formerClient is the identity under which the server knows an unconfirmed lease, if the client has changed since.
-	formerClient *dhcp.Identity
 	// While the lease is pending, cause says why, and displaced is the saved lease that the address had.
 	cause     error
 	displaced *savedLease
@@ -194,16 +193,19 @@ func (b *Book) Add(l *Lease) {
 	b.Use(l.Key)
 }
 
-// Check returns an error if the record of a lease cannot be decoded.
+// Check returns an error if a record of this package cannot be decoded.
 func Check(r store.Record) error {
 	if !strings.HasPrefix(r.Key, keys) {
-		return nil
+		return recordtable.Check[grantee](grantKeys, r)
 	}
 	return store.Decode(r.Key, r.Value, new(Record))
 }
 
 // Load reads the leases on disk, by pool ID.
 func (h *Host) Load(ctx context.Context) (map[string][]*Lease, error) {
+	if err := h.grantees.Load(ctx); err != nil {
+		return nil, err
+	}
 	list, err := h.disk.List(ctx, keys)
 	if err != nil {
 		return nil, err

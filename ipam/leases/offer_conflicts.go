@@ -27,7 +27,6 @@ const (
 // Acquire leases an address for a client. It calls first with the offer; if first returns an error, the offer is not
 // accepted. The timeout is shorter if the link's servers recently failed to reply.
 func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
-	b.releaseFormerClient(ctx, s, want)
 	h, six := b.host, b.subnet.Addr().Is6()
 	short := s.Patience == 0 && h.unansweredLately(b.link, six)
 	if short {

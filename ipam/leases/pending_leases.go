@@ -41,6 +41,9 @@ func (l *Lease) Cause() error {
 
 // AcquirePending requests the address of a pending lease for a client.
 func (b *Book) AcquirePending(ctx context.Context, s dhcp.Identity, a netip.Addr) (dhcp.Lease, error) {
+	if idle, ok := b.displacedBy(a); ok {
+		b.releaseFormerIdentity(ctx, idle, s)
+	}
 	var offered *Lease
 	got, err := b.Acquire(ctx, s, a, func(offer dhcp.Lease) error {
 		offered = &Lease{Record: Record{Station: s, Lease: offer}}
@@ -50,6 +53,18 @@ func (b *Book) AcquirePending(ctx context.Context, s dhcp.Identity, a netip.Addr
 		b.end(ctx, offered) // the server may have granted it
 	}
 	return got, err
+}
+
+// displacedBy returns the idle lease that the pending lease of an address has displaced, if this host may release it.
+// It takes the pool's lock.
+func (b *Book) displacedBy(a netip.Addr) (Record, bool) {
+	b.Lock()
+	defer b.Unlock()
+	l := b.leases[a]
+	if l == nil || l.displaced == nil {
+		return Record{}, false
+	}
+	return l.displaced.Record, b.host.Idle(l.displaced.Record).Releasable
 }
 
 // ForgetPendingClient forgets the saved lease that a pending lease of the same client has displaced.

@@ -55,7 +55,6 @@ func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, genera
 	if save {
 		b.saved[a] = savedLease{
 			Record: l.Record, releaseDue: due, explicit: l.Explicit, released: send, heldAtShutdown: heldAtShutdown, since: now,
-			formerClient: l.formerClient,
 		}
 	}
 	if !l.Asking {
@@ -90,7 +89,16 @@ func (b *Book) StopExtending(l *Lease) {
 // end tells the server that a lease is not needed. If the message is lost, the lease expires.
 func (b *Book) end(ctx context.Context, l *Lease) { b.host.end(ctx, b.link, l) }
 
+// end is like [Book.end]. If the client has changed, the server may know either of its identities.
 func (h *Host) end(ctx context.Context, link string, l *Lease) {
+	h.sendEnd(ctx, link, l)
+	if former, changed := h.formerIdentity(l.Record, l.Station); changed {
+		h.sendEnd(ctx, link, &Lease{Record: former})
+	}
+}
+
+// sendEnd sends one release, or a decline after a conflict.
+func (h *Host) sendEnd(ctx context.Context, link string, l *Lease) {
 	limit := releaseTime
 	if l.Lease.Address.Addr().Is4() {
 		limit = sendTime

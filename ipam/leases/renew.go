@@ -231,6 +231,7 @@ func (b *Book) extendOne(ctx context.Context, l *Lease) {
 	b.LogChange(old.Record, Record{Key: old.Key, Station: old.Station, Lease: got})
 	b.warnOfChanges(had, got)
 	b.record(ctx, l)
+	h.RecordGrant(ctx, a, old.Station)
 }
 
 // applyRenewal notes the outcome of a renewal, and returns the lease as it was before and its new end. ok is false if
@@ -294,7 +295,6 @@ func (b *Book) noteLocked(l *Lease, got dhcp.Lease, err error) {
 	}
 	if err == nil || l.refused {
 		l.unconfirmed = false
-		l.formerClient = nil
 	}
 	if ended := err != nil && now.After(l.Expires()); ended != l.ended {
 		l.ended = ended

@@ -32,8 +32,7 @@ type savedLease struct {
 	released   bool // this process has sent a release
 	// heldAtShutdown means that the container ran when the host went down. Such a lease is saved even if it has expired.
 	heldAtShutdown bool
-	since          time.Time      // see [Idle.Since]
-	formerClient   *dhcp.Identity // as in [Lease]
+	since          time.Time // see [Idle.Since]
 }
 
 // granted reports whether the server has granted a lease, and not taken it back. It may have expired.

@@ -66,6 +66,9 @@ type IdleLease struct {
 	Releasable bool
 	Released   bool // a release is due, or was sent and may be lost
 	Expired    bool
+	// OtherIdentity means that the lease is known to be granted to another MAC address or client identifier than the
+	// request has.
+	OtherIdentity bool
 	// HeldAtShutdown means that its container ran when the host went down, and that no server has granted a lease since.
 	HeldAtShutdown bool
 }

@@ -1,6 +1,7 @@
 package dhcprules
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 )
@@ -85,19 +86,16 @@ func (s start) beforeAsking() Step {
 	if s.Outage == KnownOutage && s.mayFallBack() {
 		return Step{Action: UseFallback}
 	}
-	if s.Fixed().IsValid() {
-		return s.askForFixed()
-	}
-	return Step{Action: Ask, Address: s.preferred()}
+	return s.askForOwn()
 }
 
 // afterRefusal never makes an address static: the server may hold it for a device that sleeps.
 func (s start) afterRefusal(asked Step) Step {
 	fixed := s.Fixed()
 	if s.count(Release) > 0 && s.count(Ask) < maxReleases && !s.ShortOfTime {
-		return s.askForFixed()
+		return s.askForOwn()
 	}
-	if a := s.releasedInVain(); a.IsValid() && s.count(Restore) == 0 {
+	if a := s.releasedInVain(); a.IsValid() && fixed.IsValid() && s.count(Restore) == 0 {
 		return Step{Action: Restore, Address: a}
 	}
 	if asked.Answer == Refused && s.mayPostpone() {
@@ -143,28 +141,33 @@ func (s start) withoutLease(answer Answer) Step {
 	return Step{Action: UseUnleased}
 }
 
-// askForFixed returns the request for the fixed address, or else the release that has to come first.
-func (s start) askForFixed() Step {
+// askForOwn returns the request for the fixed or the previous address, or else the release that has to come first.
+func (s start) askForOwn() Step {
 	obstacles := InTheWay(s.Request, s.Idle)
 	if len(obstacles) > 0 && s.count(Release) <= s.count(Ask) {
 		return Step{Action: Release, Leases: obstacles}
 	}
-	return Step{Action: Ask, Address: s.Fixed()}
+	return Step{Action: Ask, Address: cmp.Or(s.Fixed(), s.preferred())}
 }
 
-// InTheWay returns the idle leases for which a server would refuse a request's fixed address: another client's lease of
-// that address, and the client's own lease of another one.
+// InTheWay returns the idle leases for which a server would refuse a request its address.
 func InTheWay(q Request, idle []IdleLease) (obstacles []IdleLease) {
 	for _, l := range idle {
-		if !l.Releasable || l.Expired {
-			continue
-		}
-		sameAddress := l.Address == q.Fixed()
-		if q.owns(l) && !sameAddress || !q.owns(l) && sameAddress {
+		if l.Releasable && !l.Expired && q.isBlockedBy(l) {
 			obstacles = append(obstacles, l)
 		}
 	}
 	return obstacles
+}
+
+// isBlockedBy is true for another client's lease of the fixed address, and for the client's own lease if that has
+// another address than the fixed one, or another identity.
+func (q Request) isBlockedBy(l IdleLease) bool {
+	fixed := q.Fixed()
+	if !q.owns(l) {
+		return l.Address == fixed
+	}
+	return l.OtherIdentity || fixed.IsValid() && l.Address != fixed
 }
 
 func (q Request) owns(l IdleLease) bool { return l.Reusable && l.Client == q.Client }

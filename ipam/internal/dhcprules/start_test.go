@@ -26,6 +26,12 @@ func expired(heldAtShutdown bool) []IdleLease {
 	return list
 }
 
+func underOtherIdentity(a netip.Addr) []IdleLease {
+	list := idle("db", a)
+	list[0].OtherIdentity = true
+	return list
+}
+
 // play returns the actions of a request. The server gives the answers in turn, and then grants the address.
 func play(q Request, r Records, answers []Answer) (actions []Action) {
 	var done []Step
@@ -59,6 +65,10 @@ func TestStepsOfRequest(t *testing.T) {
 		"own lease in the way":     {withIP, Records{Idle: idle("db", old)}, nil, []Action{Release, Ask}},
 		"other lease in the way":   {reserved, Records{Idle: idle("web", typed)}, nil, []Action{Release, Ask}},
 		"own lease of the address": {withIP, Records{Idle: idle("db", typed)}, nil, []Action{Ask}},
+		"other identity":           {reserved, Records{Idle: underOtherIdentity(typed)}, nil, []Action{Release, Ask}},
+		"other identity, no --ip":  {plain, Records{Idle: underOtherIdentity(old)}, nil, []Action{Release, Ask}},
+		"other identity, refused":  {plain, Records{Idle: underOtherIdentity(old)}, []Answer{Refused, Refused}, []Action{Release, Ask, Release, Ask, Forget, Ask}},
+		"other identity, outage":   {plain, Records{Idle: underOtherIdentity(old), Outage: KnownOutage}, nil, []Action{UseIdle}},
 		"lease of a swarm's slot":  {reserved, Records{Idle: ofSlot}, refused, []Action{Ask, Fail}},
 		"lost release":             {withIP, Records{Idle: idle("web", typed)}, refused, []Action{Release, Ask, Release, Ask}},
 		"mistyped address":         {reserved, Records{Idle: idle("db", old)}, []Answer{Refused, Refused}, []Action{Release, Ask, Release, Ask, Restore, Fail}},
@@ -113,6 +123,7 @@ func TestRequestEndsAndTakesNothingOfOthers(t *testing.T) {
 	lease := rapid.Custom(func(r *rapid.T) IdleLease {
 		l := idle(rapid.SampledFrom([]string{"db", "web"}).Draw(r, "client"), address.Draw(r, "address"))[0]
 		l.Releasable = rapid.Bool().Draw(r, "releasable")
+		l.OtherIdentity = rapid.Bool().Draw(r, "other identity")
 		return l
 	})
 	rapid.Check(t, func(r *rapid.T) {
@@ -130,7 +141,7 @@ func TestRequestEndsAndTakesNothingOfOthers(t *testing.T) {
 				return
 			case step.Action >= Ask && records.InUse[step.Address]:
 				r.Fatalf("%+v takes the address of a running container", step)
-			case step.Action == Release && !q.Fixed().IsValid():
+			case !q.Fixed().IsValid() && slices.ContainsFunc(step.Leases, func(l IdleLease) bool { return !q.owns(l) || !l.OtherIdentity }):
 				r.Fatalf("%+v, although the user has typed no address", step)
 			case step.Action == Ask:
 				step.Answer = rapid.SampledFrom([]Answer{Refused, BadOffer, Silent, NoCarrier}).Draw(r, "answer")

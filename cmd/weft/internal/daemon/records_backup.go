@@ -39,7 +39,7 @@ var (
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
 		"pooluser/", "router/", "last-groups/", "network-name/",
 		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
-		"ipam/dhcp-static/", "ipam/dhcp-mac/", "ipam/dhcp-displaced/",
+		"ipam/dhcp-static/", "ipam/dhcp-mac/", "ipam/dhcp-displaced/", "ipam/dhcp-granted/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
 	backupBootPrefixes = []string{record.EndpointPrefix, "gateway/", "parts/", "services/"}
 )
