@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/contrib/weft-ipam/ledger"
 	"github.com/weftnet/weft/contrib/weft-ipam/rest"
@@ -42,11 +44,16 @@ func (s *system) At(ctx context.Context, n ledger.Network, a netip.Addr) ([]ledg
 		return found, err
 	}
 	// Without a fixed address, a lease, a host record or a DNS record may still use the address.
-	found, err := s.search(ctx, f.usage, "status", url.Values{"network_view": {n.Space}, "ip_address": {a.String()}})
-	if len(found) > 0 && found[0].Status == "USED" {
+	found, err := s.search(ctx, f.usage, "status,types", url.Values{"network_view": {n.Space}, "ip_address": {a.String()}})
+	if len(found) > 0 && found[0].Status == "USED" && !onlyInRange(found[0].Types) {
 		return []ledger.Address{{Addr: a}}, nil
 	}
 	return nil, err
+}
+
+// onlyInRange reports whether an address with these types of usage is part of a range, and nothing else.
+func onlyInRange(types []string) bool {
+	return slices.Equal(types, []string{"RESERVED_RANGE"}) || slices.Equal(types, []string{"DHCP_RANGE"})
 }
 
 func marks(m ledger.Mark) map[string]string {
@@ -67,8 +74,9 @@ func (s *system) Marked(ctx context.Context, n ledger.Network, m ledger.Mark) ([
 	return s.fixed(ctx, n, query)
 }
 
-// newAddress returns the fields of a new fixed address.
-func (s *system) newAddress(ctx context.Context, n ledger.Network, m ledger.Mark, q ipamapi.Request) (map[string]any, error) {
+// newAddress returns the fields of a new fixed address. If the request has no address, it gets the next free one of
+// supply, which is a subnet or a range.
+func (s *system) newAddress(ctx context.Context, n ledger.Network, m ledger.Mark, q ipamapi.Request, supply string) (map[string]any, error) {
 	ea, err := s.attributes(ctx, q.Options)
 	if err != nil {
 		return nil, err
@@ -80,7 +88,7 @@ func (s *system) newAddress(ctx context.Context, n ledger.Network, m ledger.Mark
 	fields := map[string]any{"network_view": n.Space, "comment": rest.Line(ledger.Purpose(m, q), maxText), "extattrs": ea}
 	fields[f.addressField] = q.Address
 	if !q.Address.IsValid() {
-		fields[f.addressField] = fmt.Sprintf("func:nextavailableip:%s,%s", n.Subnet, n.Space)
+		fields[f.addressField] = fmt.Sprintf("func:nextavailableip:%s,%s", supply, n.Space)
 	}
 	if f == ipv4 {
 		fields["match_client"], fields["mac"] = "RESERVED", noMAC
@@ -91,8 +99,14 @@ func (s *system) newAddress(ctx context.Context, n ledger.Network, m ledger.Mark
 	return fields, nil
 }
 
-func (s *system) CreateAddress(ctx context.Context, n ledger.Network, m ledger.Mark, q ipamapi.Request) (netip.Addr, error) {
-	fields, err := s.newAddress(ctx, n, m, q)
+func (s *system) CreateAddress(ctx context.Context, n ledger.Network, m ledger.Mark, q ipamapi.Request) (_ netip.Addr, err error) {
+	var supply string
+	if !q.Address.IsValid() {
+		if supply, err = s.supply(ctx, n, q.Options[rangeOption]); err != nil {
+			return netip.Addr{}, err
+		}
+	}
+	fields, err := s.newAddress(ctx, n, m, q, supply)
 	if err != nil {
 		return netip.Addr{}, err
 	}
@@ -101,6 +115,9 @@ func (s *system) CreateAddress(ctx context.Context, n ledger.Network, m ledger.M
 	err = s.api.Do(ctx, http.MethodPost, f.fixed, url.Values{"_return_fields": {f.addressField}}, fields, &o)
 	if rest.Status(err) == http.StatusBadRequest {
 		s.definitions.Clear()
+		if supply == n.Subnet.String() && strings.Contains(err.Error(), "available IP address") { // WAPI has no error code for a full network
+			err = s.adviseRange(ctx, n, err)
+		}
 	}
 	return cmp.Or(o.IPv4Addr, o.IPv6Addr), err
 }
@@ -110,8 +127,17 @@ func (s *system) CreateAddresses(ctx context.Context, n ledger.Network, requests
 	f := familyOf(n.Subnet)
 	args := map[string]string{"_return_fields": f.addressField}
 	var operations []map[string]any
+	supplies := map[string]string{} // by the value of server.range
 	for _, q := range requests {
-		fields, err := s.newAddress(ctx, n, ledger.Mark{Host: q.Host, Key: q.Key}, q)
+		value := q.Options[rangeOption]
+		if supplies[value] == "" {
+			supply, err := s.supply(ctx, n, value)
+			if err != nil {
+				return nil, err
+			}
+			supplies[value] = supply
+		}
+		fields, err := s.newAddress(ctx, n, ledger.Mark{Host: q.Host, Key: q.Key}, q, supplies[value])
 		if err != nil {
 			return nil, err
 		}

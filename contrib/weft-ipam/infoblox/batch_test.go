@@ -47,16 +47,21 @@ func (e *emulator) batch(r *http.Request) response {
 	return response{http.StatusOK, results}
 }
 
-func TestEmulatedInfobloxCreatesAddressesInOneRequest(t *testing.T) {
-	t.Parallel()
-	e := emulate(t)
-	s := lt.Start(t, e)
+func batchCreator(t *testing.T, s *lt.Site) ledger.BatchCreator {
+	t.Helper()
 	basic := base64.StdEncoding.EncodeToString([]byte("weft:" + password))
 	api, err := rest.New(rest.Config{URL: s.URL + "/wapi/v2.5", Authorization: "Basic " + basic})
 	if err != nil {
 		t.Fatal(err)
 	}
-	grid := infoblox.NewBatchCreator(api)
+	return infoblox.NewBatchCreator(api)
+}
+
+func TestEmulatedInfobloxCreatesAddressesInOneRequest(t *testing.T) {
+	t.Parallel()
+	e := emulate(t)
+	s := lt.Start(t, e)
+	grid := batchCreator(t, s)
 	requests := []ipamapi.Request{{Host: "a", Key: "1"}, {Host: "b", Key: "2", Options: map[string]string{"ea.VLAN": "7"}}}
 	for _, p := range lt.Plans {
 		got, err := grid.CreateAddresses(t.Context(), ledger.Network{Space: "default", Subnet: p.Lab}, requests)
@@ -67,7 +72,7 @@ func TestEmulatedInfobloxCreatesAddressesInOneRequest(t *testing.T) {
 		s.Shows(want[1].String(), `"VLAN":{"value":7},"Weft Host":{"value":"b"},"Weft Key":{"value":"2"}`)
 	}
 	s.Locked(func() { e.denied = "fixedaddress" })
-	_, err = grid.CreateAddresses(t.Context(), ledger.Network{Space: "default", Subnet: lt.Plans[0].Lab}, requests)
+	_, err := grid.CreateAddresses(t.Context(), ledger.Network{Space: "default", Subnet: lt.Plans[0].Lab}, requests)
 	if !errors.As(err, new(server.Refusal)) {
 		t.Errorf("without permission: got %v, want a refusal", err)
 	}

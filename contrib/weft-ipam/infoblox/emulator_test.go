@@ -22,7 +22,8 @@ import (
 
 // emulator is a fake Infoblox grid. It follows WAPI's public description, Infoblox's Go client, and errors that users
 // of real grids have reported. Its pages have three objects. Where a grid's behavior is not documented, it assumes the
-// worse case for weft: it lets networks nest, and puts a fixed address on top of a lease or a host record.
+// worse case for weft: it lets networks nest, puts a fixed address on top of a lease or a host record, and lists the
+// free addresses of a range as used.
 type emulator struct {
 	t      *testing.T
 	rows   []*row
@@ -48,7 +49,7 @@ type schema struct{ base, more, search, required string }
 
 var (
 	networkSchema = schema{"comment network network_view", "extattrs options", "network network_view network_container", "network"}
-	rangeSchema   = schema{"network network_view", "", "network network_view", ""}
+	rangeSchema   = schema{"comment end_addr network network_view start_addr", "name server_association_type", "network network_view", ""}
 	usageSchema   = schema{"ip_address network network_view status types", "", "ip_address network network_view status", ""}
 	schemas       = map[string]schema{
 		"networkview":            {"name", "", "name", "name"},
@@ -374,6 +375,11 @@ func (e *emulator) usage(kind string, query url.Values) []*row {
 			types[r.addr()] = append(types[r.addr()], t)
 		}
 	}
+	for _, r := range e.ranges(n) {
+		for a := r.addresses().From(); r.addresses().Contains(a); a = a.Next() {
+			types[a] = append(types[a], r.rangeType())
+		}
+	}
 	for _, a := range slices.SortedFunc(maps.Keys(types), netip.Addr.Compare) {
 		status := map[bool]string{true: "USED", false: "UNUSED"}[types[a] != nil]
 		rows = append(rows, &row{kind: kind, fields: object{
@@ -503,15 +509,12 @@ func (e *emulator) placeAddress(r *row) response {
 	}
 	if call, ok := strings.CutPrefix(r.text(field), "func:nextavailableip:"); ok {
 		text, in, _ := strings.Cut(call, ",")
-		p, _ := netip.ParsePrefix(text)
-		if n := e.around(in, p.Addr()); n == nil || n.net() != p || in != view {
+		supply := e.supply(in, text)
+		if supply == nil || in != view {
 			return proto(call + " does not match any unique networks/ranges")
 		}
-		a := p.Addr().Next()
-		for slices.ContainsFunc(e.rows, func(x *row) bool { return x.text("network_view") == view && x.addr() == a }) {
-			a = a.Next()
-		}
-		if !p.Contains(a) || a.Is4() && a == netipx.PrefixLastIP(p) {
+		a, ok := e.firstUnused(view, supply)
+		if !ok {
 			return badData("Cannot find 1 available IP address(es) in this network.")
 		}
 		r.fields[field] = a.String()

@@ -43,6 +43,8 @@ type object struct {
 	Network                   netip.Prefix
 	IPv4Addr, IPv6Addr        netip.Addr
 	IP                        netip.Addr `json:"ip_address"`
+	Start                     netip.Addr `json:"start_addr"`
+	End                       netip.Addr `json:"end_addr"`
 	Types                     []string
 	Extattrs                  attributes
 	Options                   []struct {
@@ -132,10 +134,13 @@ func inNetwork(n ledger.Network) url.Values {
 
 func (s *system) Space(ctx context.Context, options map[string]string) (string, error) {
 	known := func(key string) bool {
-		return key == "view" || key == ledger.GatewayOption || strings.HasPrefix(key, attributeOption)
+		return key == "view" || key == rangeOption || key == ledger.GatewayOption || strings.HasPrefix(key, attributeOption)
 	}
-	if err := ledger.Unknown(options, known, "Infoblox has server.view, server.gateway and server.ea.NAME"); err != nil {
+	if err := ledger.Unknown(options, known, "Infoblox has server.view, server.range, server.gateway and server.ea.NAME"); err != nil {
 		return "", err
+	}
+	if value, given := options[rangeOption]; given && value == "" {
+		return "", server.Refuse("server.range is empty; write a range's name or its addresses as FIRST-LAST, or leave it out")
 	}
 	for key := range options { // a new network is checked against the current definitions
 		s.definitions.Delete(key)

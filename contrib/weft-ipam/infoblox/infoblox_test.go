@@ -84,9 +84,8 @@ func TestEmulatedInfobloxKeepsNetworkInUse(t *testing.T) {
 	t.Parallel()
 	for _, p := range []netip.Prefix{lt.P("10.2.9.0/24"), lt.P("fd00:2:0:9::/64")} {
 		for _, plant := range []func(*emulator){
-			func(e *emulator) {
-				e.plant(v6(p.Addr())+"range", object{"network_view": "default", "network": p.String()})
-			},
+			func(e *emulator) { e.plantRange(dhcpRange, "", span(p, 10, 19)) },
+			func(e *emulator) { e.plantRange(reservedRange, "", span(p, 10, 19)) },
 			func(e *emulator) { e.plantAddress(v6(p.Addr())+"fixedaddress", "default", lt.Nth(p, 7)) },
 			func(e *emulator) { e.plantAddress("HOST", "default", lt.Nth(p, 1)) },
 		} {

@@ -44,7 +44,10 @@ func (l *Ledger) Network(ctx context.Context, q ipamapi.Request) (a ipamapi.Answ
 		}
 		a.Network, a.Subnet = n.id(), n.Subnet
 		joined := slices.Contains(n.Users, User(q))
-		a.Gateway, err = l.gateway(ctx, *n, q)
+		err = l.checkOptions(ctx, *n, q)
+		if err == nil {
+			a.Gateway, err = l.gateway(ctx, *n, q)
+		}
 		if joined && errors.As(err, new(server.Refusal)) {
 			if undone := l.undo(ctx, *n, q); undone != nil { // return no Refusal, which would tell the host that there is nothing to release
 				return errors.New(err.Error() + "; " + undone.Error())
@@ -67,6 +70,9 @@ func (l *Ledger) joinExisting(ctx context.Context, space string, q ipamapi.Reque
 		return a, false, err
 	}
 	gateway, free, err := l.findGateway(ctx, *n, q)
+	if err == nil && !free {
+		err = l.checkOptions(ctx, *n, q)
+	}
 	if free || errors.As(err, new(server.Refusal)) {
 		return a, false, nil
 	}
@@ -76,6 +82,13 @@ func (l *Ledger) joinExisting(ctx context.Context, space string, q ipamapi.Reque
 	}
 	joined, err = l.addUser(ctx, *n, User(q))
 	return a, joined, err
+}
+
+func (l *Ledger) checkOptions(ctx context.Context, n Network, q ipamapi.Request) error {
+	if system, ok := l.system.(OptionChecker); ok {
+		return system.CheckOptions(ctx, n, q.Options)
+	}
+	return nil
 }
 
 // undo rolls back a refused request for a created network, unless the host has addresses in that network.

@@ -53,6 +53,12 @@ type BatchCreator interface {
 	CreateAddresses(ctx context.Context, n Network, requests []ipamapi.Request) ([]netip.Addr, error)
 }
 
+// OptionChecker is a [System] with options that suit only some networks.
+type OptionChecker interface {
+	// CheckOptions returns a refusal if a host cannot use the network with these options.
+	CheckOptions(ctx context.Context, n Network, options map[string]string) error
+}
+
 // Network is the record of a network or of a network container (a parent prefix).
 type Network struct {
 	Ref     string
