@@ -1,6 +1,7 @@
 package infoblox_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -29,7 +30,7 @@ type emulator struct {
 	rows   []*row
 	lastID int
 	pages  map[string][]object
-	denied string // an object type that the user may not write
+	denied string // an object type that the user may neither write nor delete
 
 	logins   int
 	sessions map[string]bool // the valid cookies
@@ -156,7 +157,7 @@ func (r *row) addr() netip.Addr {
 }
 
 func (r *row) ref() string {
-	name := r.text("ipv4addr") + r.text("ipv6addr") + r.text("network")
+	name := cmp.Or(r.text("ipv4addr"), r.text("ipv6addr"), r.text("network"))
 	return fmt.Sprintf("%s/ZG5z%d:%s/%s", r.kind, r.id, strings.ReplaceAll(name, ":", "%3A"), url.PathEscape(r.text("network_view")))
 }
 
@@ -231,6 +232,9 @@ func (e *emulator) response(r *http.Request) response {
 		if x = e.find(kind, func(x *row) bool { return x.ref() == kind+m[2] }); x == nil {
 			return failure(404, "AdmConDataNotFoundError", "Data.NotFound", "Reference not found")
 		}
+	}
+	if r.Method == http.MethodDelete && kind == e.denied { // the status is that of infobloxopen/terraform-provider-infoblox#241
+		return conflict("No permission to delete this object.")
 	}
 	if r.Method == http.MethodDelete && x.id != 0 { // deleting a network also deletes everything in it
 		e.rows = slices.DeleteFunc(e.rows, func(y *row) bool {

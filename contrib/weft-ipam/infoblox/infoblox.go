@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/netip"
 	"net/url"
+	"path"
 	"regexp"
 	"strconv"
 	"strings"
@@ -161,6 +162,20 @@ func (s *system) Space(ctx context.Context, options map[string]string) (string, 
 	return found[0].Name, nil
 }
 
+// Delete returns no refusal for the status 400, because WAPI reports a missing permission that way. A host must repeat
+// its release until the permission is there.
 func (s *system) Delete(ctx context.Context, ref string) error {
-	return s.api.Do(ctx, http.MethodDelete, ref, nil, nil, nil)
+	err := s.api.Do(ctx, http.MethodDelete, ref, nil, nil, nil)
+	if rest.Status(err) == http.StatusBadRequest {
+		reason := strings.TrimSuffix(err.Error(), ".")
+		return fmt.Errorf("delete %s: %s; let weft-ipam's user delete it, or delete it in Grid Manager", nameOf(ref), reason)
+	}
+	return err
+}
+
+// nameOf returns the address or the subnet in a reference, which has the form TYPE/ID:NAME/VIEW.
+func nameOf(ref string) string {
+	_, name, _ := strings.Cut(path.Dir(ref), ":")
+	name, _ = url.PathUnescape(name) // without a name, the whole reference will do
+	return cmp.Or(name, ref)
 }

@@ -117,7 +117,17 @@ func (l *Ledger) leave(ctx context.Context, n Network, leaves func(user string) 
 	if len(n.Users) == before {
 		return nil
 	}
-	return l.system.SetUsers(ctx, n)
+	return l.setRemainingUsers(ctx, n)
+}
+
+// setRemainingUsers writes a network's users after some have left. It returns no refusal, because the host would give
+// up, and its entry would keep the network from ever being deleted.
+func (l *Ledger) setRemainingUsers(ctx context.Context, n Network) error {
+	err := l.system.SetUsers(ctx, n)
+	if errors.As(err, new(server.Refusal)) {
+		return errors.New(err.Error())
+	}
+	return err
 }
 
 // byKey returns the created network that a host requested with q's key, or nil. An adopted network has no record of its
@@ -289,7 +299,7 @@ func (l *Ledger) ReleaseNetwork(ctx context.Context, q ipamapi.Request) (ipamapi
 			}
 			n.Users = slices.DeleteFunc(n.Users, func(user string) bool { return user == User(q) })
 			if slices.ContainsFunc(n.Users, ofHost) { // the host still uses the network through another, successful request
-				return l.system.SetUsers(ctx, *n)
+				return l.setRemainingUsers(ctx, *n)
 			}
 			q.Network = n.id()
 		}
