@@ -239,7 +239,7 @@ func (e *emulator) response(r *http.Request) response {
 	if r.Method == http.MethodDelete && x.id != 0 { // deleting a network also deletes everything in it
 		e.rows = slices.DeleteFunc(e.rows, func(y *row) bool {
 			gone := y == x || strings.HasSuffix(kind, "network") && y.net() == x.net() && y.text("network_view") == x.text("network_view")
-			if gone && y.foreign {
+			if gone && y.foreign && y.kind != "UNMANAGED" { // discovery has made that, and no person
 				e.t.Errorf("emulator: another person's %+v was deleted", y)
 			}
 			return gone

@@ -88,6 +88,10 @@ func TestEmulatedInfobloxKeepsNetworkInUse(t *testing.T) {
 			func(e *emulator) { e.plantRange(reservedRange, "", span(p, 10, 19)) },
 			func(e *emulator) { e.plantAddress(v6(p.Addr())+"fixedaddress", "default", lt.Nth(p, 7)) },
 			func(e *emulator) { e.plantAddress("HOST", "default", lt.Nth(p, 1)) },
+			func(e *emulator) {
+				e.plantAddress("UNMANAGED", "default", lt.Nth(p, 7))
+				e.plantAddress("HOST", "default", lt.Nth(p, 7))
+			},
 		} {
 			e := emulate(t)
 			s := lt.Start(t, e)

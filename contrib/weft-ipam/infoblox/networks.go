@@ -111,8 +111,8 @@ func (s *system) SetUsers(ctx context.Context, n ledger.Network) error {
 	return s.api.Do(ctx, http.MethodPut, n.Ref, nil, change, nil)
 }
 
-// Occupied looks for DHCP ranges and for every kind of address usage, because Infoblox deletes a network with
-// everything in it.
+// Occupied looks for ranges and for every kind of record, because Infoblox deletes a network with everything in it. An
+// unmanaged address has no record: discovery has seen it, as it sees any container, and it stays listed afterwards.
 func (s *system) Occupied(ctx context.Context, n ledger.Network, gateway netip.Addr) (bool, error) {
 	if ranges, err := s.search(ctx, familyOf(n.Subnet).dhcpRange, "network", inNetwork(n)); len(ranges) > 0 || err != nil {
 		return true, err
@@ -122,7 +122,7 @@ func (s *system) Occupied(ctx context.Context, n ledger.Network, gateway netip.A
 	used, err := s.search(ctx, familyOf(n.Subnet).usage, "ip_address,types", query)
 	return slices.ContainsFunc(used, func(o object) bool {
 		return slices.ContainsFunc(o.Types, func(t string) bool {
-			return t != "NETWORK" && t != "BROADCAST" && (o.IP != gateway || t != "FA" && t != "RESERVATION")
+			return t != "NETWORK" && t != "BROADCAST" && t != "UNMANAGED" && (o.IP != gateway || t != "FA" && t != "RESERVATION")
 		})
 	}), err
 }

@@ -48,3 +48,20 @@ func TestEmulatedInfobloxHasDeniedReleaseRepeated(t *testing.T) {
 		s.Has(before)
 	}
 }
+
+func TestEmulatedInfobloxDeletesNetworkWithDiscoveredAddresses(t *testing.T) {
+	t.Parallel()
+	for _, subnet := range []string{"10.2.9.0/24", "fd00:2:0:9::/64"} {
+		e := emulate(t)
+		s := lt.Start(t, e)
+		before := s.Dump()
+		q := join(s, lt.P(subnet), nil)
+		container := s.Must(lt.Take, q).Address
+		s.Locked(func() {
+			e.plantAddress("UNMANAGED", "default", lt.Nth(q.Subnet, 1))
+			e.plantAddress("UNMANAGED", "default", container)
+		})
+		s.Must(lt.Release, q)
+		s.Has(before)
+	}
+}
