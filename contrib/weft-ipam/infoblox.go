@@ -24,7 +24,8 @@ func infobloxBackend() backend {
 		if c.User, err = credential(env, "INFOBLOX_USERNAME"); err != nil {
 			return nil, err
 		}
-		if c.Password, err = credential(env, "INFOBLOX_PASSWORD"); err != nil {
+		c.ReloadPassword = func() (string, error) { return credential(env, "INFOBLOX_PASSWORD") }
+		if c.Password, err = c.ReloadPassword(); err != nil {
 			return nil, err
 		}
 		return infoblox.Open(ctx, c)

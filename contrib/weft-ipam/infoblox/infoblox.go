@@ -26,6 +26,13 @@ type Config struct {
 	URL, CAFile, User, Password string
 	View                        string // the network view for networks without server.view
 	Containers                  []netip.Prefix
+	// ReloadPassword may be nil. It is called after the grid has rejected a login.
+	ReloadPassword func() (string, error)
+}
+
+func (c Config) credentials(password string) rest.Credentials {
+	basic := base64.StdEncoding.EncodeToString([]byte(c.User + ":" + password))
+	return rest.Credentials{Authorization: "Basic " + basic, Secrets: []string{basic, password}}
 }
 
 type system struct {
@@ -77,10 +84,15 @@ func Open(ctx context.Context, c Config) (server.Backend, error) {
 	if !versioned.MatchString(base) {
 		base += "/wapi/v2.5"
 	}
-	basic := base64.StdEncoding.EncodeToString([]byte(c.User + ":" + c.Password))
-	api, err := rest.New(rest.Config{
-		Name: "Infoblox", URL: base, CAFile: c.CAFile, Authorization: "Basic " + basic, Secrets: []string{basic, c.Password}, SessionCookie: "ibapauth",
-	})
+	first := c.credentials(c.Password)
+	config := rest.Config{Name: "Infoblox", URL: base, CAFile: c.CAFile, Authorization: first.Authorization, Secrets: first.Secrets, SessionCookie: "ibapauth"}
+	if c.ReloadPassword != nil {
+		config.Reload = func() (rest.Credentials, error) {
+			password, err := c.ReloadPassword()
+			return c.credentials(password), err
+		}
+	}
+	api, err := rest.New(config)
 	if err != nil {
 		return nil, err
 	}

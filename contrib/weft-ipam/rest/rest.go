@@ -40,13 +40,17 @@ type Config struct {
 	Authorization string   // the value of the Authorization header
 	Secrets       []string // strings that are masked in errors
 	SessionCookie string   // the name of the cookie that replaces Authorization after a login, if the system has one
+	// Reload may be nil. After a rejected login, it returns the credentials that replace Authorization and Secrets.
+	Reload func() (Credentials, error)
 }
 
 // Client is safe for concurrent use.
 type Client struct {
-	config  Config
-	http    *http.Client
-	session atomic.Pointer[string] // the value of the session cookie, or nil
+	config      Config
+	http        *http.Client
+	session     atomic.Pointer[string] // the value of the session cookie, or nil
+	credentials atomic.Pointer[Credentials]
+	logins      logins
 }
 
 // New returns a client. It checks the URL and reads the CA certificate.
@@ -69,13 +73,15 @@ func New(c Config) (*Client, error) {
 		}
 	}
 	c.URL = strings.TrimRight(c.URL, "/") + "/"
-	return &Client{config: c, http: &http.Client{
+	client := &Client{config: c, logins: logins{turn: make(chan struct{}, 1)}, http: &http.Client{
 		Timeout:       requestTime,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
 			TLSClientConfig: &tls.Config{RootCAs: roots}, MaxConnsPerHost: 8, MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second,
 		},
-	}}, nil
+	}}
+	client.credentials.Store(&Credentials{c.Authorization, c.Secrets})
+	return client, nil
 }
 
 // Error is an HTTP response whose status is not a success.
@@ -123,7 +129,7 @@ func (c *Client) Do(ctx context.Context, method, path string, query url.Values, 
 	}
 	resp, err := c.send(r)
 	if err != nil {
-		return c.connectionError(err)
+		return err
 	}
 	defer func() { _ = resp.Body.Close() }() // a Close error is harmless, because the body was only read
 	body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
@@ -150,7 +156,7 @@ func (c *Client) errorMessage(status int, body []byte) string {
 	} else if json.Valid(body) {
 		text = string(body)
 	}
-	for _, s := range c.config.Secrets {
+	for _, s := range c.credentials.Load().Secrets {
 		text = strings.ReplaceAll(text, s, "***")
 	}
 	if session := c.session.Load(); session != nil {

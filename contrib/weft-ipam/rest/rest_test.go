@@ -78,7 +78,8 @@ func TestNewRejectsMalformedAndInsecureURLs(t *testing.T) {
 func FuzzErrorMessage(f *testing.F) {
 	f.Add([]byte(`{"text": "no\u001b sesame"}`))
 	f.Add([]byte(`[{"prefix_length": "sesame"}]`))
-	c := &Client{config: Config{Secrets: []string{"sesame"}}}
+	c := &Client{}
+	c.credentials.Store(&Credentials{Secrets: []string{"sesame"}})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		s := c.errorMessage(http.StatusBadRequest, body)
 		if strings.Contains(s, "sesame") || strings.ContainsAny(s, "\r\n\x1b") || utf8.RuneCountInString(s) > maxMessage {
