@@ -75,9 +75,9 @@ func adviseOnIdleLeases(err error, idle []idleLease) error {
 func adviseOnOtherAddress(err *leases.OtherAddressError, container string, subnet netip.Prefix) error {
 	switch {
 	case container == "":
-		return fmt.Errorf("use --ip %s, on a network created with --subnet %s: %w", err.Offered, subnet, err)
-	case generatedname.Match(container):
-		return fmt.Errorf("use --ip %s, or run `docker start %s`: %w", err.Offered, container, err)
+		return fmt.Errorf("use --ip %s (Compose: ipv4_address), on a network created with --subnet %s: %w", err.Offered, subnet, err)
+	case generatedname.Match(container): // Compose removes the container of a hook that does not start
+		return fmt.Errorf("use --ip %s (Compose: ipv4_address), or run `docker start %s` if it still exists: %w", err.Offered, container, err)
 	}
 	return fmt.Errorf("%s`, or create the container again, and it gets %s: %w", remedy.Start(container).Text("run `"), err.Offered, err)
 }

@@ -95,7 +95,8 @@ func chosenMAC(t *testing.T, k dhcptest.Kind) {
 	a = l.request(pool, "", "")
 	_, refusal := endpoint(a, known)
 	l.contains("a MAC address that the server knows", refusal,
-		"use --ip 10.77.0.33, on a network created with --subnet 10.77.0.0/24: the DHCP server on lan0 has 10.77.0.33 for MAC address "+known)
+		"use --ip 10.77.0.33 (Compose: ipv4_address), on a network created with --subnet 10.77.0.0/24: "+
+			"the DHCP server on lan0 has 10.77.0.33 for MAC address "+known)
 	l.release(pool, a)
 	a = l.request(pool, "10.77.0.33", "")
 	_, refusal = endpoint(a, "")
