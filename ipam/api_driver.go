@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/generatedname"
 	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/leases"
@@ -143,6 +144,9 @@ func (i *IPAM) NameOf(lan string, prefix netip.Prefix, a netip.Addr) string {
 	p := i.assigningPool(lan, prefix, a)
 	if p == nil {
 		return ""
+	}
+	if name := i.history.NameAt(p.historyKey(a)); generatedname.Match(name) { // it may stand in for another name
+		return name
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -72,7 +72,7 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 		case dhcprules.Forget:
 			p.leases.ForgetIdle(ctx, step.Address)
 		case dhcprules.Ask:
-			q.serverOptional = dhcprules.CanStartWithoutServer(q.rules, lan.Records, done)
+			q.serverOptional = dhcprules.CanStartWithoutServer(q.rules, lan.Records, done) || i.standInAtServer(q, lan, dhcprules.Silent) != ""
 			a, step.Answer, err = i.ask(exchanges, q, step.Address)
 		case dhcprules.UseStatic:
 			a, err = i.useStatic(ctx, q, lan.idleAmong(step.Leases))
@@ -92,6 +92,10 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 		}
 		if err != nil || a.IsValid() {
 			return a, err
+		}
+		if name := i.standInAtServer(q, lan, step.Answer); name != "" {
+			r.name = name
+			return i.lease(ctx, p, r)
 		}
 		done = append(done, step)
 	}

@@ -75,6 +75,16 @@ func (h *History) addresses(k pool) (list []netip.Addr) {
 	return list
 }
 
+// NameAt returns the container of an address's open tenure, or "".
+func (h *History) NameAt(a Address) string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if t := h.open.at(a); t != nil {
+		return t.Name
+	}
+	return ""
+}
+
 // OpenWithName returns the open tenures of a pool whose container is known.
 func (h *History) OpenWithName(space string, prefix netip.Prefix) (list []Tenure) {
 	h.mu.Lock()
