@@ -2,9 +2,10 @@
 # A function for scripts that install a program from conda-forge.
 
 # conda_program NAME VERSION prints the path of a program, and installs it first if it is missing. No service starts.
-# If the variable with that name in capitals is set, it prints that path instead.
+# If the variable with that name in capitals, and _ for -, is set, it prints that path instead.
 conda_program() (
 	name=$1 version=$2 variable=${1^^}
+	variable=${variable//-/_}
 	if [ -n "${!variable:-}" ]; then
 		echo "${!variable}"
 		exit

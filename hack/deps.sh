@@ -41,6 +41,7 @@ download() {
 	[ "$tier" = nightly ] || return 0
 	"$(dirname "$0")/traefik.sh" >/dev/null || echo "hack/deps.sh: no Traefik, which the e2e lanes of make nightly need" >&2
 	"$(dirname "$0")/caddy.sh" >/dev/null || echo "hack/deps.sh: no Caddy, which the e2e lanes of make nightly need" >&2
+	"$(dirname "$0")/docker-compose.sh" >/dev/null || echo "hack/deps.sh: no Compose 5, which the e2e lanes of make nightly need" >&2
 	"$(dirname "$0")/postgres.sh" >/dev/null
 	local p
 	mkdir -p /var/cache/weft/debs
