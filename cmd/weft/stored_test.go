@@ -226,6 +226,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"229022a/changed-mac"},
 		{"4c402b6/between-bridges"},
 		{"22188a0/network-names"},
 		{"4218aa6/last-groups"},
