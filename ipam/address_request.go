@@ -189,7 +189,7 @@ func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Pr
 		if r.container == "" && r.want.IsValid() {
 			r.container = p.reserves(r.want) // use the reservation's name, so that the history agrees with the status
 		}
-		r.name = p.standInName(r)
+		i.standIn(&r, p.standInName(r))
 		i.releaseIfEnded(ctx, p, r)
 		a, reserved, err := i.allocateWithSavedBindings(ctx, p, r)
 		if err == nil {

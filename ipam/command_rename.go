@@ -176,6 +176,7 @@ func (i *IPAM) renameRecords(ctx context.Context, pools []*pool, from, to string
 		if err := rename(ctx, p, from, to); err != nil {
 			return err
 		}
+		i.history.Renamed(p.Space, p.Prefix, from, to)
 	}
 	return nil
 }

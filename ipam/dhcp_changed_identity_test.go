@@ -174,3 +174,10 @@ func TestUnchangedIdentityReleasesNothing(t *testing.T) {
 		t.Errorf("%d releases", n)
 	}
 }
+
+func TestLeaseStaysWhenItsAddressBecomesStatic(t *testing.T) {
+	h := newHostByMAC(t, firstLeased)
+	h.orderSays(staticOrder(firstLeased, firstLeased), "is static")
+	h.startContainer("nas", firstLeased, firstLeased)
+	h.wantAtServer(firstLeased)
+}

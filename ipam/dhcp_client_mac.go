@@ -77,18 +77,22 @@ func (i *IPAM) macInUse(p *pool, mac [6]byte) bool {
 	})
 }
 
-// noteChosenMAC records the MAC address of a new endpoint for the client with a key, whose own MAC address is own. The
-// idle leases of other clients with that MAC address end, because a server may take them for the same.
-func (i *IPAM) noteChosenMAC(ctx context.Context, p *pool, key string, own, mac [6]byte) {
-	if mac == own {
-		i.forgetChosenMACs(ctx, func(client string, _ chosenMAC) bool { return client == macText(own) })
-		return
-	}
+// endIdleLeasesOfMAC ends the idle leases that have the MAC address of a new endpoint, except that of its client, which
+// has the key. A server may take those clients for the same.
+func (i *IPAM) endIdleLeasesOfMAC(ctx context.Context, p *pool, key string, mac [6]byte) {
 	for _, l := range i.idleLeasesBeside(ctx, p, key) {
 		otherClient := l.pool != p || l.Key != key
 		if otherClient && l.Station.MAC == mac && l.Releasable && !i.isFixed(l) {
 			i.endIdle(ctx, l)
 		}
+	}
+}
+
+// noteChosenMAC records the MAC address of a new endpoint for the client with a key, whose own MAC address is own.
+func (i *IPAM) noteChosenMAC(ctx context.Context, p *pool, key string, own, mac [6]byte) {
+	if mac == own {
+		i.forgetChosenMACs(ctx, func(client string, _ chosenMAC) bool { return client == macText(own) })
+		return
 	}
 	chosen := chosenMAC{Name: leases.NameOf(key), MAC: mac}
 	i.forgetChosenMACs(ctx, func(_ string, other chosenMAC) bool { return other.MAC == mac && other.Name != chosen.Name })

@@ -59,13 +59,18 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	old, lease, unconfirmed := l.Station, l.Lease, l.Unconfirmed()
 	ownMAC := cmp.Or(l.OwnMAC, old.MAC)
 	fixed := l.Explicit || p.ReservedFor(a) != "" && p.ReservedFor(a) == leases.NameOf(l.Key)
+	standsIn := isStandIn(p.Requester(a), leases.NameOf(l.Key))
 	l.EndpointOptions = t
 	i.slotClientIDs.put(p.Prefix, p.Requester(a), t)
 	t = t.Over(p.Options.DHCPOptionsFor(leases.NameOf(l.Key)))
 	p.mu.Unlock()
 	s := old
 	s.MAC = cmp.Or([6]byte(mac), ownMAC)
-	if a.Is4() {
+	if a.Is4() && s.MAC != ownMAC {
+		i.endIdleLeasesOfMAC(ctx, p, l.Key, s.MAC)
+	}
+	remembersMAC := a.Is4() && !standsIn // a stand-in says nothing about the next container of the name
+	if remembersMAC {
 		i.noteChosenMAC(ctx, p, l.Key, ownMAC, s.MAC)
 	}
 	if len(dhcpOptions) > 0 {
@@ -83,7 +88,7 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 			client = insisting(s)
 		}
 		if lease, err = p.leases.Change(ctx, old, client, lease); err != nil {
-			return i.explainFailedChange(p, l.Key, err)
+			return i.explainFailedChange(p, l.Key, remembersMAC, err)
 		}
 		i.dhcp.RecordGrant(ctx, a, s)
 	}
@@ -110,13 +115,13 @@ func insisting(client dhcp.Identity) dhcp.Identity {
 }
 
 // explainFailedChange adds what to type, if the server has another address for the MAC address of a client's endpoint.
-func (i *IPAM) explainFailedChange(p *pool, key string, err error) error {
+func (i *IPAM) explainFailedChange(p *pool, key string, remembersMAC bool, err error) error {
 	other, ok := errors.AsType[*leases.OtherAddressError](err)
 	if !ok {
 		return err
 	}
 	container := ""
-	if i.mayReuseMAC(p, key) {
+	if remembersMAC && i.mayReuseMAC(p, key) {
 		container = leases.NameOf(key)
 	}
 	return adviseOnOtherAddress(other, container, p.Prefix)

@@ -94,7 +94,7 @@ func (i *IPAM) lease(ctx context.Context, p *pool, r addressRequest) (netip.Addr
 			return a, err
 		}
 		if name := i.standInAtServer(q, lan, step.Answer); name != "" {
-			r.name = name
+			i.standIn(&r, name)
 			return i.lease(ctx, p, r)
 		}
 		done = append(done, step)
@@ -160,7 +160,7 @@ func (i *IPAM) readLAN(ctx context.Context, q *leaseRequest) lanRecords {
 	p := q.pool
 	lan := lanRecords{idle: i.idleLeasesBeside(ctx, p, q.rules.Client), denials: map[netip.Addr]error{}}
 	for n, l := range lan.idle {
-		if l.Key == q.rules.Client {
+		if l.Key == q.record.Key { // a request for a static address has no client
 			lan.idle[n].OtherIdentity = i.dhcp.GrantedToOther(l.Record, i.expectedIdentity(q, l.Record))
 		}
 	}

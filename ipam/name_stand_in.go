@@ -15,7 +15,20 @@ import (
 //
 // Upstream: Compose 5.5.0: pkg/compose/pre_start.go, createPreStartContainer.
 
-// mayStandIn reports whether a request has a fixed address, and still its container's generated name.
+// isStandIn reports whether a container has got its address under another name.
+func isStandIn(container, name string) bool {
+	return generatedname.Match(container) && name != "" && name != container
+}
+
+// standIn lets a request go on under a name, which may be its own.
+func (i *IPAM) standIn(r *addressRequest, name string) {
+	if name != r.name {
+		i.log.Infof("%s has asked for %s, and borrows it from %s", r.name, r.want, name)
+	}
+	r.name = name
+}
+
+// mayStandIn reports whether a request is that of a generated name for a fixed address, and does not stand in already.
 func (r addressRequest) mayStandIn() bool {
 	return r.want.IsValid() && r.name == r.container && generatedname.Match(r.name)
 }

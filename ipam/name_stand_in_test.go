@@ -103,6 +103,10 @@ func (s reservingServer) AcquireAfter(
 	return s.modelServer.AcquireAfter(ctx, link, client, want, within, first)
 }
 
+func (s reservingServer) Acquire(ctx context.Context, link string, client dhcp.Identity, want netip.Addr, within netip.Prefix) (dhcp.Lease, error) {
+	return s.AcquireAfter(ctx, link, client, want, within, func(dhcp.Lease) error { return nil })
+}
+
 // attach makes the calls that start a container with --ip firstLeased, and with a MAC address unless that is zero.
 func (l *dhcpHost) attach(pool, name string, mac options.MAC) {
 	l.tb.Helper()
@@ -211,5 +215,40 @@ func TestHookKeepsOwnClientIfServerIgnoresIt(t *testing.T) {
 	subnet, a := netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(firstLeased)
 	if err := l.SetDHCPClient(t.Context(), "lan0", subnet, a, nasMAC, nil); err != nil {
 		t.Error(err)
+	}
+}
+
+// The router reserves the address for one MAC address, and so refuses the stand-in, which has another.
+func TestStandInLeavesOwnerItsMAC(t *testing.T) {
+	subnet, a := netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(firstLeased)
+	for name, c := range map[string]struct{ owner, standIn options.MAC }{
+		"only the owner has --mac-address":    {owner: nasMAC},
+		"only the stand-in has --mac-address": {standIn: nasMAC},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l, server := newPendingHost(t)
+			server.err = nil
+			l.orderSays(Order{Do: "reserve", Name: "web", Address: a}, "is reserved")
+			l.attach(leasedPool, "web", c.owner)
+			l.dhcp.Servers = reservingServer{l.server, l.macAt(firstLeased)}
+			l.stopContainers(firstLeased)
+
+			l.startContainer("zen_bell", firstLeased, firstLeased)
+			err := l.SetDHCPClient(t.Context(), "lan0", subnet, a, c.standIn, nil)
+			if err == nil || strings.Contains(err.Error(), "web") {
+				t.Fatalf("got %v; want a refusal that is not about web", err)
+			}
+			l.stopContainers(firstLeased)
+			l.startContainer("web", "", firstLeased)
+		})
+	}
+}
+
+func TestRenamedContainerIsNoStandIn(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.startContainer("zen_bell", firstLeased, firstLeased)
+	l.mustRename("zen_bell", "web")
+	if got := l.NameOf("lan0", netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(firstLeased)); got != "web" {
+		t.Errorf("the driver takes web for %s", got)
 	}
 }

@@ -34,7 +34,8 @@ type request struct {
 	Most uint64       `json:",omitempty"`
 	Sub  netip.Prefix `json:",omitzero"`
 	Kept bool         `json:",omitempty"`
-	// Generated is like Kept, but only for generated names. Releases up to 1.1.0 ignore it.
+	// Generated is like Kept, but only for generated names. Without it, an owner gives their addresses only down to its
+	// share. Releases up to 1.1.0 ignore it.
 	Generated bool `json:",omitempty"`
 	// Avoid has the addresses that the sender keeps for the names of a removed network.
 	Avoid []netip.Addr `json:",omitempty"`

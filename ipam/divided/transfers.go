@@ -52,8 +52,8 @@ func (l *Ledger) Get(ctx context.Context, a netip.Addr, auxiliary bool) error {
 	return err
 }
 
-// More obtains more addresses, inside sub if that is valid. If no host has a free one, it obtains one that is kept for a
-// generated name. If withBound is set, other hosts may also give addresses that are bound to any other name.
+// More obtains more addresses, inside sub if that is valid. If no host has any to spare, it obtains one that a host
+// keeps for a generated name within its share. If withBound is set, other hosts may give addresses of any name.
 func (l *Ledger) More(ctx context.Context, sub netip.Prefix, withBound bool) error {
 	q := request{Sub: sub}
 	if withBound {
@@ -83,9 +83,9 @@ func (l *Ledger) obtain(ctx context.Context, q request) error {
 	if l.asked.at.After(start) && reflect.DeepEqual(l.asked.of, q) && !got(l.state().Map) {
 		return l.asked.err
 	}
-	err := l.askForFreeFirstLocked(ctx, q, got, false)
+	err := l.askForSpareFirstLocked(ctx, q, got, false)
 	for errors.Is(err, ErrUnreachable) && time.Since(start) < l.in.Hello && supervise.Sleep(ctx, askPause) {
-		err = l.askForFreeFirstLocked(ctx, q, got, true)
+		err = l.askForSpareFirstLocked(ctx, q, got, true)
 	}
 	if ctx.Err() == nil {
 		l.asked = outcome{q, time.Now(), err}
@@ -93,12 +93,12 @@ func (l *Ledger) obtain(ctx context.Context, q request) error {
 	return err
 }
 
-// askForFreeFirstLocked is like askOwnersLocked, but asks for the address of a generated name only if no host gives a
-// free one. l.asking is held.
-func (l *Ledger) askForFreeFirstLocked(ctx context.Context, q request, got func(blocks.Map) bool, again bool) error {
-	onlyFree := q
-	onlyFree.Generated = false
-	err := l.askOwnersLocked(ctx, onlyFree, got, again)
+// askForSpareFirstLocked is like askOwnersLocked, but sends the field Generated only after a request without it has
+// brought nothing. l.asking is held.
+func (l *Ledger) askForSpareFirstLocked(ctx context.Context, q request, got func(blocks.Map) bool, again bool) error {
+	onlySpare := q
+	onlySpare.Generated = false
+	err := l.askOwnersLocked(ctx, onlySpare, got, again)
 	if err == nil || !q.Generated || ctx.Err() != nil {
 		return err
 	}

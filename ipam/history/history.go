@@ -160,6 +160,25 @@ func (h *History) Assigned(of []Address, endpoint, mac string) {
 	h.noteLocked(store.Batch{Set: []store.Record{t.record()}})
 }
 
+// Renamed notes that the containers of a pool that have one name have another now.
+func (h *History) Renamed(space string, prefix netip.Prefix, from, to string) {
+	for _, a := range h.addresses(pool{space, prefix}) {
+		h.rename(Address{space, prefix, a}, from, to)
+	}
+}
+
+func (h *History) rename(a Address, from, to string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	t := h.open.at(a)
+	if t == nil || t.Name != from {
+		return
+	}
+	t.Name = to
+	h.open.set(a, t)
+	h.noteLocked(store.Batch{Set: []store.Record{t.record()}})
+}
+
 // Load reads the open tenures. It ignores unreadable records: they must not keep weft from
 // assigning addresses.
 func (h *History) Load(ctx context.Context) error {

@@ -43,7 +43,8 @@ func (b *Book) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Leas
 }
 
 // completeChange follows a refused extension. If the client has changed while no server answered, it does what
-// [Book.Change] would have done: it releases the lease of the former identity, and asks again.
+// [Book.Change] would have done: it releases the lease of the former identity, and asks again. It does so after each
+// refusal, because a release may be lost.
 func (b *Book) completeChange(ctx context.Context, l *Lease, refusal error) (dhcp.Lease, error) {
 	b.Lock()
 	had := l.Record

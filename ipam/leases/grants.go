@@ -65,7 +65,7 @@ func (h *Host) GrantedToOther(r Record, client dhcp.Identity) bool {
 }
 
 // releaseFormerIdentity releases a lease that was granted to another identity than that of a client, and waits until
-// the server can grant it again. It reports whether the lease was such a one.
+// the server can grant it again. It reports whether it has sent a release.
 func (b *Book) releaseFormerIdentity(ctx context.Context, r Record, client dhcp.Identity) bool {
 	former, ok := b.host.formerIdentity(r, client)
 	if ok {
