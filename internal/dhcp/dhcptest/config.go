@@ -44,6 +44,10 @@ func (s *Server) dnsmasq() []string {
 	if c.MTU != 0 {
 		option("", 26, fmt.Sprint(c.MTU))
 	}
+	if c.Renew != 0 {
+		option("", 58, fmt.Sprint(c.Renew.Seconds()))
+		option("", 59, fmt.Sprint(c.Rebind.Seconds()))
+	}
 	option("dns-server", 6, c.servers(","))
 	option("domain-search", 15, c.Domain)
 	var routes []string
@@ -101,7 +105,16 @@ func (s *Server) isc(six bool) []string {
 		if r := c.routes(); len(r) > 0 {
 			line("option rfc3442 %s", decimal(r))
 		}
-		fmt.Fprintf(&b, "subnet %s netmask %s { range %s %s; }\n", c.Subnet.Masked().Addr(), mask(c.Subnet), c.First, c.Last)
+		if c.Renew != 0 {
+			line("option dhcp-renewal-time %.0f", c.Renew.Seconds())
+			line("option dhcp-rebinding-time %.0f", c.Rebind.Seconds())
+		}
+		addresses := fmt.Sprintf("range %s %s;", c.First, c.Last)
+		if c.Failover != nil {
+			b.WriteString(c.failoverPeer())
+			addresses = fmt.Sprintf(`pool { failover peer "pair"; %s }`, addresses)
+		}
+		fmt.Fprintf(&b, "subnet %s netmask %s { %s }\n", c.Subnet.Masked().Addr(), mask(c.Subnet), addresses)
 	}
 	for i, r := range c.Reservations {
 		who := "hardware ethernet " + r.MAC
@@ -117,6 +130,21 @@ func (s *Server) isc(six bool) []string {
 	}
 	return []string{family, "-f", "-d", "-cf", s.write("dhcpd.conf", b.String()), "-lf", leases,
 		"-pf", filepath.Join(s.dir, "dhcpd.pid"), c.Link}
+}
+
+// failoverPeer returns dhcpd's declaration of a pair in which each server answers half of the new clients.
+func (c *Config) failoverPeer() string {
+	role := "secondary;"
+	if c.Failover.Primary {
+		role = fmt.Sprintf("primary; split 128; mclt %.0f;", c.Lease.Seconds())
+	}
+	return fmt.Sprintf(`failover peer "pair" {
+	%s
+	address %s; port 647;
+	peer address %s; peer port 647;
+	max-response-delay 60; max-unacked-updates 10; load balance max seconds 3;
+}
+`, role, c.Failover.Own, c.Failover.Partner)
 }
 
 func (s *Server) kea(six bool) []string {
@@ -149,6 +177,10 @@ func (s *Server) kea(six bool) []string {
 		option("domain-search", c.Domain)
 	} else {
 		root["authoritative"] = c.Authoritative
+		if c.Renew != 0 {
+			root["renew-timer"] = c.Renew.Seconds()
+			root["rebind-timer"] = c.Rebind.Seconds()
+		}
 		if c.Router.IsValid() {
 			option("routers", c.Router.String())
 		}
@@ -195,6 +227,9 @@ func (s *Server) udhcpd() []string {
 	}
 	line("notify_file %s", script)
 	line("opt lease %d\nopt subnet %s", int(c.Lease.Seconds()), mask(c.Subnet))
+	if c.Renew != 0 {
+		line("opt 58 %08x\nopt 59 %08x", int(c.Renew.Seconds()), int(c.Rebind.Seconds()))
+	}
 	if c.Router.IsValid() {
 		line("opt router %s", c.Router)
 	}

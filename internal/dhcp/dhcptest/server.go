@@ -21,12 +21,14 @@ import (
 type Kind string
 
 // The servers in Debian. Udhcpd is busybox's, as used in home routers: it supports only IPv4, identifies clients by
-// their MAC address, and always refuses leases that it does not know.
+// their MAC address, and always refuses leases that it does not know. Networkd is the server in systemd-networkd,
+// also only for IPv4.
 const (
-	Dnsmasq Kind = "dnsmasq"
-	ISC     Kind = "dhcpd"
-	Kea     Kind = "kea"
-	Udhcpd  Kind = "udhcpd"
+	Dnsmasq  Kind = "dnsmasq"
+	ISC      Kind = "dhcpd"
+	Kea      Kind = "kea"
+	Udhcpd   Kind = "udhcpd"
+	Networkd Kind = "networkd"
 )
 
 // Namespace is the network namespace of a server: Do calls f on a thread in it. *netnstest.NS
@@ -35,18 +37,27 @@ type Namespace interface{ Do(f func()) }
 
 // Config is the configuration of a server. The IP family is the subnet's.
 type Config struct {
-	Link          string        // the server's link, with an address in the subnet
+	Link          string        // the server's link, with an address in the subnet unless a relay is in between
 	Subnet        netip.Prefix  // the only subnet that the server serves
 	First, Last   netip.Addr    // the range of addresses to assign
 	Lease         time.Duration // the lease time, in whole seconds; dnsmasq grants at least 2 minutes
+	Renew, Rebind time.Duration // T1 and T2 of IPv4 leases, in whole seconds; both or neither
 	Router        netip.Addr
 	DNS           []netip.Addr
 	Domain        string
 	MTU           int
 	Routes        []Route
 	Reservations  []Reservation
-	Ping          bool // whether to ping an address before offering it, as dnsmasq (for 3 s) and dhcpd (1 s) do by default
-	Authoritative bool // whether the server refuses unknown leases instead of ignoring them
+	Ping          bool      // whether to ping an address before offering it, as dnsmasq (for 3 s) and dhcpd (1 s) do by default
+	Authoritative bool      // whether the server refuses unknown leases instead of ignoring them
+	Failover      *Failover // only for dhcpd over IPv4
+	Tree          string    // only for networkd: the folder that hack/managers.sh prints
+}
+
+// Failover makes a dhcpd one of a pair that shares the range.
+type Failover struct {
+	Primary      bool
+	Own, Partner netip.Addr
 }
 
 // Route is a route of option 121.
@@ -74,6 +85,7 @@ type Server struct {
 	args []string
 	cmd  *exec.Cmd
 	log  lockedBuffer
+	past int // how much of the log is of earlier starts
 	done chan struct{}
 }
 
@@ -97,6 +109,8 @@ func (s *Server) program() string {
 		return filepath.Join(cache, "kea-trixie/bin", name) // see hack/kea.sh
 	case Udhcpd:
 		return "busybox"
+	case Networkd:
+		return "unshare"
 	default:
 		return string(s.kind)
 	}
@@ -115,6 +129,8 @@ func (s *Server) configure() {
 		args = s.kea(six)
 	case Udhcpd:
 		args = s.udhcpd()
+	case Networkd:
+		args = s.networkd()
 	}
 	s.args = append(s.args[:1], args...)
 }
@@ -145,6 +161,7 @@ func (s *Server) install(program string) string {
 // Resume starts the server again after Stop, with its old leases.
 func (s *Server) Resume() {
 	s.tb.Helper()
+	s.past = len(s.Log())
 	s.cmd = exec.Command(s.args[0], s.args[1:]...)
 	s.cmd.Stdout, s.cmd.Stderr = &s.log, &s.log
 	// Kea refuses a lease file outside its data directory.
@@ -152,6 +169,9 @@ func (s *Server) Resume() {
 	var err error
 	if s.done, err = waittest.Start(s.cmd, s.ns.Do); err != nil {
 		s.tb.Fatalf("start %s: %v", s.kind, err)
+	}
+	if s.kind == Networkd {
+		s.enableNetworkdStorage()
 	}
 	table, port := "udp", ":0043 "
 	if s.cfg.Subnet.Addr().Is6() {
@@ -172,7 +192,18 @@ func (s *Server) Resume() {
 // ready reports whether a server reads from its socket, which it does some time after opening it.
 func (s *Server) ready() bool {
 	mark := map[Kind]string{ISC: "Server starting service", Kea: "_STARTED", Udhcpd: "started"}[s.kind]
-	return strings.Contains(s.Log(), mark)
+	return strings.Contains(s.Log()[s.past:], mark)
+}
+
+// AwaitPartner waits until a dhcpd that has just started is in touch with its failover partner, if it has one.
+func (s *Server) AwaitPartner() {
+	s.tb.Helper()
+	if s.cfg.Failover == nil {
+		return
+	}
+	waittest.Until(s.tb, "dhcpd finds its partner", func() bool {
+		return strings.Contains(s.Log()[s.past:], "Both servers normal")
+	})
 }
 
 // Stop kills the server, as a power failure would.
