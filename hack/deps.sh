@@ -24,7 +24,7 @@ need=(busybox-static ca-certificates conntrack curl dnsmasq-base docker-registry
 command -v dockerd >/dev/null || need+=(docker.io) # any engine will do
 if [ "$tier" != test ]; then
 	need+=(avahi-daemon bird2 chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
-		frr ipvsadm isc-dhcp-server libc6-dev minisign prometheus
+		frr ipvsadm isc-dhcp-relay isc-dhcp-server libc6-dev minisign prometheus
 		miniupnpc openvswitch-switch qemu-system-x86 rootlesskit rpm runit-helper slirp4netns systemd tinc ufw
 		e2fsprogs ipset radvd socat uidmap wireguard-go wireguard-tools xz-utils)
 fi
@@ -43,6 +43,7 @@ download() {
 	"$(dirname "$0")/caddy.sh" >/dev/null || echo "hack/deps.sh: no Caddy, which the e2e lanes of make nightly need" >&2
 	"$(dirname "$0")/docker-compose.sh" >/dev/null || echo "hack/deps.sh: no Compose 5, which the e2e lanes of make nightly need" >&2
 	"$(dirname "$0")/postgres.sh" >/dev/null
+	"$(dirname "$0")/managers.sh" >/dev/null
 	local p
 	mkdir -p /var/cache/weft/debs
 	for p in dnsmasq=dnsmasq-base systemd-resolved=systemd; do # each with the version of the other
@@ -78,7 +79,8 @@ apt-get install -q -y --no-install-recommends "${missing[@]}"
 download
 # The packages of these have them start at the next boot.
 declare -A service=([docker-registry]=docker-registry [etcd-server]=etcd [firewalld]=firewalld
-	[ipvsadm]=ipvsadm [isc-dhcp-server]=isc-dhcp-server [prometheus]=prometheus [tinc]=tinc
+	[ipvsadm]=ipvsadm [isc-dhcp-relay]=isc-dhcp-relay [isc-dhcp-server]=isc-dhcp-server
+	[prometheus]=prometheus [tinc]=tinc
 	[avahi-daemon]=avahi-daemon [bird2]=bird [frr]=frr [openvswitch-switch]=openvswitch-switch)
 for p in "${missing[@]}"; do
 	if [[ -n ${service[$p]:-} && -d /run/systemd/system ]]; then

@@ -54,8 +54,14 @@ type pool struct {
 	Used, UsedByAll          int
 	Server                   *struct{} // nil without an address server
 	DHCP                     *struct {
-		Leases []struct{ Address string }
+		Leases []LeaseStatus
 	}
+}
+
+// LeaseStatus is a DHCP lease in [Status].
+type LeaseStatus struct {
+	Address string
+	Expires time.Time
 }
 
 // Status requests the document of "weft status --json" from the plugin's admin socket.

@@ -133,6 +133,7 @@ func TestOnlyApprovedFilesSkipTests(t *testing.T) {
 		"e2e/rename_test.go":                           "it needs Docker 29, with which make test-all runs it",
 		"e2e/policy_former_groups_test.go":             "it needs Docker 29, with which make test-all runs it",
 		"e2e/host_identity_test.go":                    "it needs Docker 29, with which make nightly runs it",
+		"e2e/dhcp_servers_test.go":                     "it needs Docker 29, with which make nightly runs it",
 		"e2e/engine_crash_test.go":                     "it needs Docker 29, with which make nightly runs it",
 		"e2e/plugin_disabled_test.go":                  "it needs Docker 29, with which make nightly runs it",
 		"e2e/cut_off_test.go":                          "it needs Docker 28 or later, and make test-all runs it with 29",
