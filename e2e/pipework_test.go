@@ -128,7 +128,7 @@ var pipeworkElsewhere = map[string]struct{ typed, dir, test string }{
 	"promiscuous mode in hypervisors":     {"-o mode=ipvlan", "internal/kernel", "TestIPvlanHostAndContainerReachEachOther"},   // needs make vm
 	"`dummy`":                             {"-o mode=macvlan", "internal/kernel", "TestDummyParentIsCreatedAndRemoved"},        // needs make vm
 	"VLAN `@10`":                          {"-o parent=eth0.10", "internal/kernel", "TestEnsureCreatesAndRepairsStackedVLANs"}, // needs make vm
-	"`dhcp:-f`, `dhclient-f`, `udhcpc-f`": {"", "e2e/daemon", "TestShortLeaseIsRenewedRepeatedly"},
+	"`dhcp:-f`, `dhclient-f`, `udhcpc-f`": {"", "e2e/daemon", "TestLeaseIsRenewedAfterParentIsRecreated"},
 	"`tc` for rates":                      {"--driver-opt rate_out=20mbit", "e2e", "TestRateLimitsAreEnforced"},
 	"`ovsbr0`":                            {"-o bridge=ovs:ovsbr0", "e2e", "TestContainersAttachToOpenVSwitch"},
 	"`ovsbr0`, VLAN `@10`":                {"-o vlan=10", "e2e", "TestContainersAttachToOpenVSwitch"},

@@ -29,28 +29,6 @@ func first(address string) netip.Addr {
 	return p.Addr()
 }
 
-// TestShortLeaseIsRenewedRepeatedly extends a lease of a few seconds ten times. dnsmasq does not grant such short
-// leases.
-func TestShortLeaseIsRenewedRepeatedly(t *testing.T) {
-	t.Parallel()
-	for _, kind := range []dhcptest.Kind{dhcptest.ISC, dhcptest.Kea} {
-		t.Run(string(kind), func(t *testing.T) {
-			t.Parallel()
-			l := newLAN(t)
-			l.config.Lease = 3 * time.Second
-			server := dhcptest.Start(t, kind, l.router, l.config)
-			l.start()
-			id, _, _ := l.pool("", `"dhcp":"lan0"`)
-			web := l.request(id, "", "web")
-			s := l.await("extended ten times", func(s leases.Status) bool { return s.Counts.Extended >= 10 })
-			if c := s.Counts; c.Silent+c.Refused+c.Expired > 0 || len(s.Leases) != 1 || s.Leases[0].Address != first(web) || s.Leases[0].Trouble != "" {
-				t.Errorf("%s: %+v", web, s)
-			}
-			waittest.Until(t, "the server has a running lease", func() bool { return server.Leases()[first(web)].After(time.Now()) })
-		})
-	}
-}
-
 // TestStatusFollowsReconfiguredDHCPServer checks that a DHCP server's new options appear in the status. After its range
 // changes, the server refuses the renewal. The status shows that, the log has it once, and the container is not
 // affected.
