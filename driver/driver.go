@@ -50,6 +50,7 @@ type Driver struct {
 	log                logrus.FieldLogger
 	recordsLost        bool
 	hostFirewall       bool
+	dnsDefaultRoute    bool
 	now                func() time.Time
 	started            time.Time
 	bootID             string
@@ -246,6 +247,8 @@ type endpoint struct {
 	// handover has the state for handing published ports over to one of Docker's own networks; see
 	// ports_docker_network.go.
 	handover portHandover
+	// ownDNS is set if the container has --dns. It is false after a restart of the plugin; see dns_default_route.go.
+	ownDNS bool
 	// phase says whether the container may be connecting to a further network; see ports_precheck.go.
 	phase connectPhase
 	// unknownToEngine is set if the engine may no longer know the endpoint. portsToMove has the ports that wait to move

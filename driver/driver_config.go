@@ -144,7 +144,9 @@ type Config struct {
 	HookDue <-chan struct{}
 	// HostFirewall is the default of the option host_firewall for new networks.
 	HostFirewall bool
-	Log          logrus.FieldLogger
+	// DNSDefaultRoute gives containers with --dns a default route on networks with egress_allow or an egress gateway.
+	DNSDefaultRoute bool
+	Log             logrus.FieldLogger
 }
 
 // IPAM connects the driver to the address management. Networks on different LANs may have the same subnet, so the
@@ -237,7 +239,7 @@ func New(c Config) (*Driver, error) {
 		announcements: make(chan announcement, maxAnnouncements), deletions: make(chan deletion, maxDeletions),
 		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1),
 		lentPortsDue: make(chan struct{}, 1), reprobeDue: make(chan struct{}, 1),
-		hookDue: c.HookDue, hostFirewall: c.HostFirewall, routed: c.RoutedGroups,
+		hookDue: c.HookDue, hostFirewall: c.HostFirewall, dnsDefaultRoute: c.DNSDefaultRoute, routed: c.RoutedGroups,
 		bootID: c.BootID, engineRunning: c.EngineRunning,
 	}
 	if d.pacedLAN == nil {

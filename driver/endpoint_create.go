@@ -69,6 +69,7 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 		return none, d.explainByParent(ctx, r.n, err)
 	}
 	d.noteDockerNetwork(r.n, req)
+	d.noteOwnDNS(r.n, req)
 	return request.EndpointAnswer(req, r.rec), nil
 }
 

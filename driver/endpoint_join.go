@@ -40,6 +40,7 @@ func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin
 		at := d.backends[n.rec.Mode].Attach(n.rec, e.rec).Named(e.rec.IfName)
 		at.Routes = append(at.Routes, d.dhcpRoutes(e)...)
 		replaceGateway(&at, n.rec, e.gateway)
+		d.addDNSDefaultRouteLocked(&at, n, e)
 		resp = request.JoinAnswer(at)
 		return nil
 	})

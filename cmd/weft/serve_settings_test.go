@@ -124,7 +124,7 @@ func TestWrongOptionalSettingsAreReportedWhileThePluginServes(t *testing.T) {
 	t.Parallel()
 	env := []string{"STORE_CA=/nowhere/ca.pem", "STORE_PASSWORD=sesame"}
 	want := []string{`STORE="": STORE_… is set, but no store`}
-	for _, name := range []string{"LOG_LEVEL", "LOG_FORMAT", "POOLS", "GRACE", "HISTORY", "FORWARD_GUARD", "METRICS"} {
+	for _, name := range []string{"LOG_LEVEL", "LOG_FORMAT", "POOLS", "GRACE", "HISTORY", "FORWARD_GUARD", "DNS_DEFAULT_ROUTE", "METRICS"} {
 		env = append(env, name+"=3x")
 		want = append(want, name+`="3x": `)
 	}

@@ -86,7 +86,8 @@ func checkVia(n Network) error {
 }
 
 // NoDefaultRoute reports whether containers get other routes instead of a default route. Without a default route, the
-// engine does not forward a container's DNS queries from the host.
+// engine does not forward a container's DNS queries from the host. With the plugin's setting DNS_DEFAULT_ROUTE,
+// containers with --dns get both.
 func (o Options) NoDefaultRoute() bool { return len(o.EgressAllow) > 0 || o.Via.Set() }
 
 // RoutingTable returns the number of a network's own routing table. The number is a hash between 2^30 and 2^31, far

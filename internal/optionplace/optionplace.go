@@ -40,8 +40,8 @@ var names = [...][]string{
 		"priority", "rate_in", "rate_out", "register_dns", "vendor_class", "vip", "vlan",
 	},
 	Plugin: {
-		"ENCRYPT", "FORWARD_GUARD", "GOSSIP_PORT", "GRACE", "HISTORY", "HOST_FIREWALL", "INSTANCE", "JOIN", "LOG_FORMAT",
-		"LOG_LEVEL", "METRICS", "PEERS", "POOLS", "SCOPE", "SECRET", "STORE", "STORE_CA", "STORE_CERT", "STORE_KEY",
+		"DNS_DEFAULT_ROUTE", "ENCRYPT", "FORWARD_GUARD", "GOSSIP_PORT", "GRACE", "HISTORY", "HOST_FIREWALL", "INSTANCE", "JOIN",
+		"LOG_FORMAT", "LOG_LEVEL", "METRICS", "PEERS", "POOLS", "SCOPE", "SECRET", "STORE", "STORE_CA", "STORE_CERT", "STORE_KEY",
 		"STORE_PASSWORD", "STORE_USER", "UNDERLAY", "engine.source",
 	},
 }

@@ -49,6 +49,8 @@ const (
 	// ParsePortMap reads OptionPortMap; ContainerOptions drops OptionExposedPorts.
 	OptionPortMap      = "com.docker.network.portmap"
 	OptionExposedPorts = "com.docker.network.endpoint.exposedports"
+	// OptionDNSServers has the servers of --dns, in CreateEndpoint on networks that are not internal.
+	OptionDNSServers = "com.docker.network.endpoint.dnsservers"
 	// OptionMACAddress is base64 in CreateEndpoint, which also has it in Interface.MacAddress.
 	// It is text in RequestAddress.
 	OptionMACAddress = "com.docker.network.endpoint.macaddress"

@@ -28,7 +28,7 @@ func (p *components) driverConfig(s Settings, hostName, boot string, recordsLost
 		Networks: p.weft, Endpoints: p.run, RecordsLost: recordsLost, Kernel: p.kernel, Damaged: p.kernel.Damaged(), HasAddress: p.kernel.Bindable,
 		Host: p.kernel, Links: p.kernel.Links, HostName: hostName, Cluster: p.cluster, RoutedGroups: p.cluster, Log: log,
 		HookDue: p.kernel.HookDue(), HostFirewall: s.hostFirewall == "true", RemoveSubInterface: p.kernel.RemoveSubInterface,
-		BootID: boot, EngineRunning: engineRunning,
+		BootID: boot, EngineRunning: engineRunning, DNSDefaultRoute: s.dnsDefaultRoute == "true",
 		PacedLAN:  p.kernel,
 		IPAM:      p.ipamCalls(),
 		Discovery: p.discovery,

@@ -26,7 +26,7 @@ import (
 type Settings struct {
 	logLevel, logFormat, pools, scope, instance                string
 	peers, secret, underlay, grace, gossipPort, history, guard string
-	encrypt, join, hostFirewall                                string
+	encrypt, join, hostFirewall, dnsDefaultRoute               string
 	store                                                      store.EtcdConfig // store is unused unless its Endpoints are set.
 	state, socket, metrics                                     string
 	// root is the file system root below which the default paths are: see Process.Root.

@@ -17,18 +17,17 @@ func (s *Settings) normalize() {
 	for _, value := range trimmed {
 		*value = strings.TrimSpace(*value)
 	}
-	for _, value := range []*string{&s.logLevel, &s.logFormat, &s.scope, &s.encrypt, &s.guard, &s.hostFirewall} {
+	for _, value := range []*string{&s.logLevel, &s.logFormat, &s.scope, &s.encrypt, &s.guard, &s.hostFirewall, &s.dnsDefaultRoute} {
 		*value = input.Keyword(*value)
 	}
 	s.pools = strings.Join(input.List(s.pools), ",")
 	s.underlay = strings.Join(input.List(s.underlay), ",")
 	s.peers = strings.Join(expandPeerRanges(input.List(s.peers)), ",")
 	s.store.Endpoints = normalizeStore(s.store.Endpoints)
-	if on, ok := input.Bool(s.encrypt); ok {
-		s.encrypt = strconv.FormatBool(on)
-	}
-	if on, ok := input.Bool(s.hostFirewall); ok {
-		s.hostFirewall = strconv.FormatBool(on)
+	for _, value := range []*string{&s.encrypt, &s.hostFirewall, &s.dnsDefaultRoute} {
+		if on, ok := input.Bool(*value); ok {
+			*value = strconv.FormatBool(on)
+		}
 	}
 	if on, ok := input.Bool(s.guard); ok {
 		s.guard = map[bool]string{true: "on", false: "off"}[on]

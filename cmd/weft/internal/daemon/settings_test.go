@@ -20,32 +20,33 @@ var malformed = map[string]struct {
 	env  map[string]string
 	want string
 }{
-	"LOG_LEVEL":      {map[string]string{"LOG_LEVEL": "loud"}, `LOG_LEVEL="loud": choose from trace`},
-	"LOG_FORMAT":     {map[string]string{"LOG_FORMAT": "xml"}, `LOG_FORMAT="xml": choose from plain`},
-	"POOLS":          {map[string]string{"POOLS": "10.0.0.0/99:24"}, `POOLS="10.0.0.0/99:24": `},
-	"SCOPE":          {map[string]string{"SCOPE": "swarm"}, `SCOPE="swarm": choose local, or global`},
-	"INSTANCE":       {map[string]string{"INSTANCE": "sixteen-letters-"}, `INSTANCE="sixteen-letters-": `},
-	"PEERS":          {map[string]string{"PEERS": "host2:http"}, `PEERS="host2:http": `},
-	"SECRET":         {},
-	"JOIN":           {map[string]string{"JOIN": "00@host"}, `JOIN="…": not a token`},
-	"UNDERLAY":       {map[string]string{"UNDERLAY": "10.0.0.1/24"}, `UNDERLAY="10.0.0.1/24": write the name`},
-	"ENCRYPT":        {map[string]string{"ENCRYPT": "aes"}, `ENCRYPT="aes": "aes" is not a choice; valid are false, true, wireguard`},
-	"GRACE":          {map[string]string{"GRACE": "10"}, `GRACE="10": "10" has no unit`},
-	"HISTORY":        {map[string]string{"HISTORY": "59s"}, `HISTORY="59s": not a time`},
-	"GOSSIP_PORT":    {map[string]string{"GOSSIP_PORT": "65536"}, `GOSSIP_PORT="65536": not a port`},
-	"FORWARD_GUARD":  {map[string]string{"FORWARD_GUARD": "maybe"}, `FORWARD_GUARD="maybe": choose on or off`},
-	"HOST_FIREWALL":  {map[string]string{"HOST_FIREWALL": "ufw"}, `HOST_FIREWALL="ufw": choose true or false`},
-	"METRICS":        {map[string]string{"METRICS": "eth0:9793"}, `METRICS="eth0:9793": not an address`},
-	"STORE":          {map[string]string{"STORE": "http://10.0.0.9"}, `STORE="http://10.0.0.9": want etcd://`},
-	"STORE_CA":       {map[string]string{"STORE": "etcds://h", "STORE_CA": "/nowhere/ca"}, "/nowhere/ca: no such file"},
-	"STORE_CERT":     {map[string]string{"STORE": "etcds://h", "STORE_CERT": "/nowhere/cert"}, `read certificate "/nowhere/cert"`},
-	"STORE_KEY":      {map[string]string{"STORE": "etcds://h", "STORE_KEY": "/nowhere/key"}, `key "/nowhere/key"`},
-	"STORE_USER":     {map[string]string{"STORE": "etcd://h", "STORE_USER": "weft"}, "user without password"},
-	"STORE_PASSWORD": {map[string]string{"STORE": "etcd://h", "STORE_PASSWORD": "secret"}, "password without user"},
+	"LOG_LEVEL":         {map[string]string{"LOG_LEVEL": "loud"}, `LOG_LEVEL="loud": choose from trace`},
+	"LOG_FORMAT":        {map[string]string{"LOG_FORMAT": "xml"}, `LOG_FORMAT="xml": choose from plain`},
+	"POOLS":             {map[string]string{"POOLS": "10.0.0.0/99:24"}, `POOLS="10.0.0.0/99:24": `},
+	"SCOPE":             {map[string]string{"SCOPE": "swarm"}, `SCOPE="swarm": choose local, or global`},
+	"INSTANCE":          {map[string]string{"INSTANCE": "sixteen-letters-"}, `INSTANCE="sixteen-letters-": `},
+	"PEERS":             {map[string]string{"PEERS": "host2:http"}, `PEERS="host2:http": `},
+	"SECRET":            {},
+	"JOIN":              {map[string]string{"JOIN": "00@host"}, `JOIN="…": not a token`},
+	"UNDERLAY":          {map[string]string{"UNDERLAY": "10.0.0.1/24"}, `UNDERLAY="10.0.0.1/24": write the name`},
+	"ENCRYPT":           {map[string]string{"ENCRYPT": "aes"}, `ENCRYPT="aes": "aes" is not a choice; valid are false, true, wireguard`},
+	"GRACE":             {map[string]string{"GRACE": "10"}, `GRACE="10": "10" has no unit`},
+	"HISTORY":           {map[string]string{"HISTORY": "59s"}, `HISTORY="59s": not a time`},
+	"GOSSIP_PORT":       {map[string]string{"GOSSIP_PORT": "65536"}, `GOSSIP_PORT="65536": not a port`},
+	"FORWARD_GUARD":     {map[string]string{"FORWARD_GUARD": "maybe"}, `FORWARD_GUARD="maybe": choose on or off`},
+	"DNS_DEFAULT_ROUTE": {map[string]string{"DNS_DEFAULT_ROUTE": "1.1.1.1"}, `DNS_DEFAULT_ROUTE="1.1.1.1": choose true or false`},
+	"HOST_FIREWALL":     {map[string]string{"HOST_FIREWALL": "ufw"}, `HOST_FIREWALL="ufw": choose true or false`},
+	"METRICS":           {map[string]string{"METRICS": "eth0:9793"}, `METRICS="eth0:9793": not an address`},
+	"STORE":             {map[string]string{"STORE": "http://10.0.0.9"}, `STORE="http://10.0.0.9": want etcd://`},
+	"STORE_CA":          {map[string]string{"STORE": "etcds://h", "STORE_CA": "/nowhere/ca"}, "/nowhere/ca: no such file"},
+	"STORE_CERT":        {map[string]string{"STORE": "etcds://h", "STORE_CERT": "/nowhere/cert"}, `read certificate "/nowhere/cert"`},
+	"STORE_KEY":         {map[string]string{"STORE": "etcds://h", "STORE_KEY": "/nowhere/key"}, `key "/nowhere/key"`},
+	"STORE_USER":        {map[string]string{"STORE": "etcd://h", "STORE_USER": "weft"}, "user without password"},
+	"STORE_PASSWORD":    {map[string]string{"STORE": "etcd://h", "STORE_PASSWORD": "secret"}, "password without user"},
 }
 
 // optionalSettings are the settings whose wrong values do not stop the plugin.
-var optionalSettings = []string{"LOG_LEVEL", "LOG_FORMAT", "POOLS", "GRACE", "HISTORY", "FORWARD_GUARD", "METRICS"}
+var optionalSettings = []string{"LOG_LEVEL", "LOG_FORMAT", "POOLS", "GRACE", "HISTORY", "FORWARD_GUARD", "DNS_DEFAULT_ROUTE", "METRICS"}
 
 // plugin.json, docs/options.md and the program must have the same settings, and the error for a wrong setting must name
 // it.

@@ -42,6 +42,7 @@ func (s Settings) eachWarning(report func(problem, instead string)) {
 	note("GRACE", s.grace, graceErr, "using 10m")
 	note("HISTORY", s.history, historyErr, "no history expires")
 	note("FORWARD_GUARD", s.guard, s.checkGuard(), "using on")
+	note("DNS_DEFAULT_ROUTE", s.dnsDefaultRoute, s.checkDNSDefaultRoute(), "using false")
 	note("METRICS", s.metrics, s.checkMetrics(), "there are no metrics")
 	note("STORE", "", s.checkSettingsWithoutStore(), "etcd is not used")
 	note("PEERS", s.peers, checkMistypedAddresses(s.peers), "taken for a host's name")
@@ -79,6 +80,13 @@ func (s Settings) checkLogFormat() error {
 func (s Settings) checkGuard() error {
 	if s.guard != "" && s.guard != "on" && s.guard != "off" {
 		return errors.New("choose on or off")
+	}
+	return nil
+}
+
+func (s Settings) checkDNSDefaultRoute() error {
+	if _, ok := input.Bool(s.dnsDefaultRoute); s.dnsDefaultRoute != "" && !ok {
+		return errors.New("choose true or false")
 	}
 	return nil
 }
