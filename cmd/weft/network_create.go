@@ -80,7 +80,7 @@ func (p program) networkCreate(find func() (string, error)) *cobra.Command {
 		}
 		command := create.Command{Runner: runner(), Driver: driver.name, HasNames: driver.hasNames, ForSwarm: driver.forSwarm, Survey: driver.survey}
 		command.Service = p.installationAt(driver.socket, "").Service
-		err = p.adviseFor(driver.socket, p.runCreate(c.Context(), command, request, *forCompose))
+		err = p.adviseFor(driver.socket, p.runCreate(c.Context(), command, driver, request, *forCompose))
 		if errors.As(err, new(create.ArgumentError)) {
 			return usageError{err}
 		}
@@ -90,7 +90,7 @@ func (p program) networkCreate(find func() (string, error)) *cobra.Command {
 }
 
 // runCreate gives a command the facts of the host and the engine, and runs it.
-func (p program) runCreate(ctx context.Context, c create.Command, r create.Request, forCompose bool) error {
+func (p program) runCreate(ctx context.Context, c create.Command, d networkDriver, r create.Request, forCompose bool) error {
 	client, err := p.dockerClient()
 	if err != nil {
 		return err
@@ -105,6 +105,8 @@ func (p program) runCreate(ctx context.Context, c create.Command, r create.Reque
 	c.Networks = e.Networks
 	c.EngineConfig, c.EngineConfigErr = client.ReadConfig(ctx)
 	c.Warn = p.settingsHost(client, c.Runner).Warn
+	c.Sudo = p.sudo()
+	c.NeedsDNSRoute = e.WithholdsDNS() && !d.givesDNSRoute
 	if forCompose {
 		version, _ := client.CLI.Output(ctx, "compose", "version", "--short") // Compose may be missing, or be docker-compose 1.
 		return c.PrintCompose(r, compose.DropsIPAMOptions(strings.TrimSpace(string(version))))
@@ -113,7 +115,6 @@ func (p program) runCreate(ctx context.Context, c create.Command, r create.Reque
 	c.HostDNS = enginedefaults.HostDNS(p.hostPath("/etc/resolv.conf"))
 	c.HasUFW = hostinfo.UFWEnabled(p.root)
 	c.SwapsAddresses = e.MajorVersion() < 29
-	c.Sudo = p.sudo()
 	c.Docker = client.Step
 	if p.superuser {
 		c.ProbeDHCP = create.ProbeDHCP
@@ -127,6 +128,8 @@ type networkDriver struct {
 	socket   string // socket is the admin socket.
 	hasNames bool   // hasNames means that it has Docker's socket.
 	forSwarm bool   // forSwarm means that it is a managed plugin with SCOPE=global.
+	// givesDNSRoute means that it is known to have DNS_DEFAULT_ROUTE=true.
+	givesDNSRoute bool
 }
 
 // findDriver looks up the plugin of a name. socketChosen means that flags have told find which plugin to return.
@@ -138,7 +141,7 @@ func (p program) findDriver(ctx context.Context, name string, find func() (strin
 	plugin, err := client.Manage(ctx, name)
 	if errors.Is(err, engine.ErrNoPlugin) {
 		if socket, err := find(); err == nil && !isManagedSocket(socket) {
-			return networkDriver{name: name, socket: socket}, nil
+			return serviceDriver(ctx, name, socket), nil
 		}
 		return d, fmt.Errorf("plugin %s: not installed; type weft install, or choose one of docker plugin ls with --plugin", name)
 	}
@@ -162,9 +165,17 @@ func (p program) findDriver(ctx context.Context, name string, find func() (strin
 		return d, err
 	}
 	d.forSwarm = input.Keyword(current["SCOPE"]) == "global"
+	d.givesDNSRoute, _ = input.Bool(current["DNS_DEFAULT_ROUTE"])
 	source := current[settings.EngineSource]
 	d.hasNames = source != "" && source != defaults[settings.EngineSource]
 	return d, nil
+}
+
+// serviceDriver describes weft as a service.
+func serviceDriver(ctx context.Context, name, socket string) networkDriver {
+	var current map[string]string
+	_ = admin.Post(ctx, socket, admin.PathSettings, struct{}{}, &current) // Only root may ask, and only a warning depends on it.
+	return networkDriver{name: name, socket: socket, givesDNSRoute: current["DNS_DEFAULT_ROUTE"] == "true"}
 }
 
 // isManagedSocket reports whether an admin socket is that of a managed plugin.

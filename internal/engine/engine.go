@@ -31,6 +31,7 @@ var (
 // Engine is a snapshot of the Docker Engine's containers and networks, and a client for further queries.
 type Engine struct {
 	Version    string // Version is the engine's version, such as 28.5.2.
+	BuildTime  string // BuildTime is in the format of RFC 3339, or empty.
 	Networks   []Network
 	Containers []Container
 
@@ -120,12 +121,13 @@ func (c Client) Query(ctx context.Context) (*Engine, error) {
 func fetchSnapshot(ctx context.Context, socket string, most int64) (*Engine, error) {
 	e := openForCommand(socket, most)
 	defer e.client.CloseIdleConnections()
-	var v struct{ Version string }
+	var v struct{ Version, BuildTime string }
 	err := e.get(ctx, "/version", &v)
 	if err != nil {
 		return nil, err
 	}
 	e.Version = v.Version
+	e.BuildTime = v.BuildTime
 	if e.Networks, err = getList[Network](ctx, e, "/networks"); err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ var checks = []func(Facts) []health.Finding{
 	checkFailedStarts, checkCrashes, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
 	checkMissingIPv6Leases, checkCutOffContainers, checkSidecars, checkResolvers, checkKernelVersion, checkUnknownPorts,
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkUnknownContainers,
-	checkEgressGateways, checkTenantEgress, checkServices,
+	checkEgressGateways, checkDNSForwarding, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers, checkDisplacedContainers,
 	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads, checkMACFilters, checkNewRouters,

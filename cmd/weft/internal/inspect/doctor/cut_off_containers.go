@@ -23,6 +23,7 @@ func (f *Facts) ReadContainerFaults(ctx context.Context) error {
 		src.Hosts = append(src.Hosts, p.Host)
 	}
 	f.faults = map[string]explain.Faults{}
+	f.containerDNS = map[string]explain.DNSSettings{}
 	f.autoRemove = map[string]bool{}
 	for _, c := range f.Engine.Containers {
 		if !explain.HasProcess(c) || !f.dependsOnWeft(c) {
@@ -45,6 +46,7 @@ func (f *Facts) readFaultsOf(ctx context.Context, src explain.Sources, c engine.
 		return nil
 	}
 	if !explain.IsSidecar(c) {
+		f.containerDNS[c.ID] = explain.ReadDNSSettings(details)
 		f.faults[c.ID], err = explain.CheckContainer(ctx, src, details)
 		return err
 	}

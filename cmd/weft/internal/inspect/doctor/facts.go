@@ -85,6 +85,8 @@ type Facts struct {
 	gatewayProbes map[string]gatewayProbe
 	// faults holds the results of ReadContainerFaults, by container ID.
 	faults map[string]explain.Faults
+	// containerDNS says where the running containers send their DNS queries, by container ID.
+	containerDNS map[string]explain.DNSSettings
 	// autoRemove says which running containers have --rm, by name.
 	autoRemove map[string]bool
 	// strandedSidecars lists the containers that run in a network namespace that its owner has left.

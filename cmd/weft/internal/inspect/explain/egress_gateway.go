@@ -42,13 +42,14 @@ func (w *pathCheck) closedByGateway(code health.Code) (c cause, ok bool) {
 	n, _ := w.network(from.Network)
 	a := w.To.Addr
 	c = cause{code, from.NetworkName, fmt.Sprintf("network %s leaves only through a container, and ", from.NetworkName), ""}
+	hasDefaultRoute := a.Is4() && from.Gateway4 != "" // With DNS_DEFAULT_ROUTE, private addresses go to the gateway too.
 	switch {
 	case n.Options["egress"] == "":
 		return c, false
 	case w.To.Kind == ThisHost:
 		c.why += "this host is closed to it"
 		c.do = "that is by design; run the service in a container on network " + from.NetworkName
-	case w.To.Kind == Address && (a.IsPrivate() || sharedSpace.Contains(a)):
+	case w.To.Kind == Address && !hasDefaultRoute && (a.IsPrivate() || sharedSpace.Contains(a)):
 		c.why += "private addresses, such as the LAN's, are closed to it"
 		c.do = "if it is behind the tunnel, and all containers of the network may reach it: " + w.routeAdvice(from, a)
 	case w.To.Kind == Container && len(w.commonNetworks()) == 0:

@@ -90,16 +90,20 @@ func (l *lookup) serverCause(ctx context.Context, src Sources) cause {
 	}
 	c := l.settingsCause()
 	if l.mayWithhold && len(l.servers) == 0 && c.code != InternalNetwork {
-		c.do += "; with Debian 12's Docker, --dns alone is not enough (docs/older-engines.md)"
+		c.do += "; before Docker 26.1.3, --dns alone may not be enough (docs/older-engines.md)"
 	}
 	return c
 }
 
-// notForwardedCause returns the cause if only Docker's DNS server fails. A resolver then tries its next server.
+// notForwardedCause returns the cause if only Docker's DNS server fails.
 func (l *lookup) notForwardedCause() cause {
 	why := fmt.Sprintf("the name does not resolve, although the DNS server %s has it: "+
 		"this Docker forwards no queries of a container without a default gateway", l.withheldFrom)
-	do := fmt.Sprintf(`upgrade Docker to 26.1 or later; or printf 'nameserver %%s\n' %s %s >weft-resolv.conf, `+
+	if l.hasLimitedEgress() {
+		return cause{NameUnknown, l.name, why, remedy.DNSDefaultRoute("") + "; " + l.restartAdvice().Text("once that is set: ")}
+	}
+	// The other networks have no gateway to name. But a resolver whose first server fails tries the next.
+	do := fmt.Sprintf(`upgrade Docker to 26.1.3 or later; or printf 'nameserver %%s\n' %s %s >weft-resolv.conf, `+
 		`and run %s with -v "$PWD/weft-resolv.conf:/etc/resolv.conf:ro" (Compose: volumes)`, embeddedDNS, l.withheldFrom, l.sender.Name)
 	return cause{NameUnknown, l.name, why, do}
 }
@@ -126,7 +130,7 @@ func (l *lookup) settingsCause() cause {
 		c.do = "weft status refused; if the name leads to a private address, egress_allow must list that too"
 	case len(l.servers) > 0:
 		c.do = fmt.Sprintf("check its DNS server %s, or run %s with another --dns (Compose: dns)", l.servers[0], sender)
-	case l.hasOption("egress") || l.hasOption("egress_allow"):
+	case l.hasLimitedEgress():
 		c.do = fmt.Sprintf("run %s with a public address as --dns (Compose: dns)", sender)
 	default:
 		c.do = fmt.Sprintf("run %s with --dns and a server that it reaches; try that of the host's /etc/resolv.conf: weft explain %[1]s SERVER:53", sender)

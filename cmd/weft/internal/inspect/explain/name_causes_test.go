@@ -76,16 +76,17 @@ func TestDNSForwardingIsSuspectedOnlyOnOldDockerWithoutGateway(t *testing.T) {
 		"SERVFAIL":        {func(*lookup, *stubresolver.Config) {}, true},
 		"NXDOMAIN":        {func(l *lookup, _ *stubresolver.Config) { l.Status = stubresolver.NotFound }, false},
 		"a gateway":       {func(l *lookup, _ *stubresolver.Config) { l.sender.Endpoints[0].Gateway4 = "10.1.0.1" }, false},
-		"Docker 26":       {func(_ *lookup, c *stubresolver.Config) { c.ListsUpstreams = true }, false},
-		"no upstream":     {func(_ *lookup, c *stubresolver.Config) { c.NoUpstreams = true }, false},
 		"a second server": {func(_ *lookup, c *stubresolver.Config) { c.Servers = append(c.Servers, far) }, false},
 	} {
 		l := failedLookup()
 		l.Status = stubresolver.Failed
 		config := stubresolver.Config{Servers: []netip.Addr{embeddedDNS}}
 		c.change(l, &config)
-		if got := l.mayLackForwarding(config); got != c.want {
+		if got := l.mayLackForwarding(&engine.Engine{Version: "26.1.2"}, config); got != c.want {
 			t.Errorf("%s: %t, want %t", name, got, c.want)
+		}
+		if l.mayLackForwarding(&engine.Engine{Version: "26.1.3"}, config) {
+			t.Errorf("%s: suspected on an engine that forwards", name)
 		}
 	}
 }
@@ -94,7 +95,7 @@ func TestUnforwardedDNSQueryGetsAdviceOnResolvConf(t *testing.T) {
 	l := failedLookup()
 	l.Status = stubresolver.Failed
 	l.mayWithhold = true
-	if c := l.serverCause(t.Context(), Sources{}); !strings.Contains(c.do, "--dns alone is not enough") {
+	if c := l.serverCause(t.Context(), Sources{}); !strings.Contains(c.do, "--dns alone may not be enough") {
 		t.Errorf("without --dns: %+v", c)
 	}
 	l.withheldFrom = netip.MustParseAddr("192.0.2.53")
@@ -105,6 +106,18 @@ func TestUnforwardedDNSQueryGetsAdviceOnResolvConf(t *testing.T) {
 	} {
 		if !strings.Contains(c.do, want) {
 			t.Errorf("%+v, want %q", c, want)
+		}
+	}
+}
+
+func TestUnforwardedDNSQueryWithLimitedEgressGetsAdviceOnDefaultRoute(t *testing.T) {
+	for _, option := range []string{"egress", "egress_allow"} {
+		l := failedLookup()
+		l.networks = []status.Network{{Options: map[string]string{option: "set"}}}
+		l.withheldFrom = netip.MustParseAddr("192.0.2.53")
+		c := l.serverCause(t.Context(), Sources{})
+		if !strings.HasSuffix(c.do, "weft set DNS_DEFAULT_ROUTE=true; once that is set: docker restart a") {
+			t.Errorf("%s: %+v", option, c)
 		}
 	}
 }

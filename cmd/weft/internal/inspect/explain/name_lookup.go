@@ -73,23 +73,21 @@ func lookUp(ctx context.Context, src Sources, q Question) (*lookup, error) {
 	}
 	query := stubresolver.Query{Name: q.To, IPv6: q.IPv6, Timeout: lookupTimeout, Dial: ns.DialUDP}
 	l.Result = config.Lookup(ctx, query)
-	l.mayWithhold = l.mayLackForwarding(config)
+	l.mayWithhold = l.mayLackForwarding(src.Engine, config)
 	if l.mayWithhold {
 		l.withheldFrom = l.serverWithName(ctx, config, query)
 	}
 	return l, ctx.Err()
 }
 
-// mayLackForwarding reports whether Docker may have failed the query without forwarding it. With the backported fix
-// for CVE-2024-29018, it does so for every container without an IPv4 gateway. Docker 26, which lists its upstream
-// servers in resolv.conf, withholds only the queries that would leave from the host.
+// mayLackForwarding reports whether Docker may have failed the query without forwarding it. With the first fix for
+// CVE-2024-29018, it does so for every container without an IPv4 gateway. A distribution may have added that fix to any
+// earlier version.
 //
 // Upstream: Docker 20.10.24 (Debian's +deb12u2): libnetwork/default_gateway.go, hasExternalConnectivity.
-func (l *lookup) mayLackForwarding(config stubresolver.Config) bool {
-	onlyEmbedded := slices.Equal(config.Servers, []netip.Addr{embeddedDNS})
+func (l *lookup) mayLackForwarding(docker *engine.Engine, config stubresolver.Config) bool {
 	hasGateway := slices.ContainsFunc(l.sender.Endpoints, func(e engine.Endpoint) bool { return e.Gateway4 != "" })
-	sinceDocker26 := config.ListsUpstreams || config.NoUpstreams
-	return l.Status == stubresolver.Failed && onlyEmbedded && !hasGateway && !sinceDocker26
+	return l.Status == stubresolver.Failed && hasOnlyEmbeddedDNS(config) && !hasGateway && !docker.ForwardsDNS()
 }
 
 // serverWithName queries the sender's servers directly, and returns the first that has the name, if any.
@@ -127,14 +125,13 @@ func (src Sources) networksOf(endpoints []engine.Endpoint) (list []status.Networ
 // lacksResolver reports whether a container should find outside names, but Docker has no DNS server to forward its
 // queries to. Docker reads the host's servers only when the container starts.
 func (src Sources) lacksResolver(config stubresolver.Config, endpoints []engine.Endpoint) bool {
-	onlyEmbedded := slices.Equal(config.Servers, []netip.Addr{embeddedDNS})
-	return config.NoUpstreams && onlyEmbedded && slices.ContainsFunc(endpoints, src.hasDirectEgress)
+	return config.NoUpstreams && hasOnlyEmbeddedDNS(config) && slices.ContainsFunc(endpoints, src.hasDirectEgress)
 }
 
 // hasDirectEgress reports whether an endpoint's network leads outside, without an egress gateway or allowlist.
 func (src Sources) hasDirectEgress(e engine.Endpoint) bool {
 	for _, n := range src.networksOf([]engine.Endpoint{e}) {
-		if n.Egress == record.EgressNone || n.Options["egress"] != "" || n.Options["egress_allow"] != "" {
+		if n.Egress == record.EgressNone || LimitsEgress(n) {
 			return false
 		}
 	}
@@ -157,6 +154,9 @@ func (l *lookup) weftServers() (list []netip.Addr) {
 func (l *lookup) queriesWeft() bool {
 	return slices.ContainsFunc(l.weftServers(), func(a netip.Addr) bool { return slices.Contains(l.servers, a) })
 }
+
+// hasLimitedEgress reports whether one of the sender's networks has egress_allow or an egress gateway.
+func (l *lookup) hasLimitedEgress() bool { return slices.ContainsFunc(l.networks, LimitsEgress) }
 
 // hasOption reports whether one of the sender's networks has an option.
 func (l *lookup) hasOption(name string) bool {

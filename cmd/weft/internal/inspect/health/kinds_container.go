@@ -1,5 +1,7 @@
 package health
 
+import "github.com/weftnet/weft/internal/remedy"
+
 // These findings are about containers, and the options of their networks.
 const (
 	PortLost            Code = "port-lost"
@@ -16,6 +18,8 @@ const (
 	PolicyLost          Code = "policy-lost"
 	PolicyTemporary     Code = "policy-temporary"
 	WayOutBypassed      Code = "way-out-bypassed"
+	DNSWithheld         Code = "dns-withheld"
+	DNSRouteUnneeded    Code = "dns-route-unneeded"
 	PoolFull            Code = "pool-full"
 	EngineEgress        Code = "engine-egress"
 	AddressStranded     Code = "address-stranded"
@@ -108,6 +112,17 @@ var containerKinds = map[Code]Kind{
 		Severity: Warning, Title: "a container can bypass its egress gateway", From: []Code{WayOutMissing},
 		Follows: "it may reach the LAN and the internet past the tunnel, and Docker may resolve its names from the host",
 		Do:      "disconnect it from the other network, or create that network with --internal",
+	},
+	DNSWithheld: {
+		Severity: Warning, Title: "this Docker forwards no DNS queries of containers without a default route",
+		Follows: "with egress_allow or an egress gateway, they find no outside names",
+		Do:      remedy.DNSDefaultRoute("") + "; once that is set: docker restart CONTAINER",
+	},
+	DNSRouteUnneeded: {
+		Severity: Note, Title: "this Docker does not need the setting DNS_DEFAULT_ROUTE",
+		Follows: "containers with --dns get a default route, which can replace the one of a second network",
+		Do: "to end that at each container's next start, and restart the plugin, which ends open connections to names of egress_allow, " +
+			"type weft set DNS_DEFAULT_ROUTE=false",
 	},
 	PoolFull: {
 		Severity: Warning, Title: "a pool is nearly full",

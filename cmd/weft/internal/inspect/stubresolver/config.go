@@ -26,8 +26,6 @@ type Config struct {
 	// Upstreams are the servers that Docker's embedded DNS server queries from the container's namespace. Docker lists
 	// them in a comment since version 26.
 	Upstreams []netip.Addr
-	// ListsUpstreams is set if that comment exists, even if Docker queries all its servers from the host.
-	ListsUpstreams bool
 	// NoUpstreams is set if Docker has noted that it found no server at all for its embedded one.
 	NoUpstreams bool
 
@@ -63,7 +61,6 @@ func ReadResolvConf(resolvConfPath string) (c Config, err error) {
 	c.Servers = ParseServers(c.search.Servers)
 	c.NoUpstreams = strings.Contains(text, noUpstreamsComment)
 	if m := upstreamsComment.FindStringSubmatch(text); m != nil {
-		c.ListsUpstreams = true
 		c.Upstreams = ParseServers(strings.Fields(m[1]))
 	}
 	return c, nil

@@ -96,15 +96,6 @@ func TestUpstreamsOmitServersThatDockerQueriesFromTheHost(t *testing.T) {
 	}
 }
 
-func TestUpstreamsCommentIsNoticedWithOnlyServersOfTheHost(t *testing.T) {
-	for comment, want := range map[string]bool{"# ExtServers: [host(127.0.0.53)]\n": true, "": false} {
-		c, err := ReadResolvConf(writeFile(t, "nameserver 127.0.0.11\n"+comment))
-		if err != nil || c.ListsUpstreams != want {
-			t.Errorf("%q: %t, %v; want %t", comment, c.ListsUpstreams, err, want)
-		}
-	}
-}
-
 func TestReadRejectsLargeAndIrregularFiles(t *testing.T) {
 	fifo := filepath.Join(t.TempDir(), "fifo")
 	if err := unix.Mkfifo(fifo, 0o600); err != nil {

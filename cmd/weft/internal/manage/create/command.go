@@ -43,6 +43,8 @@ type Command struct {
 	Survey   func(ctx context.Context, vni uint32) (cluster.Survey, error)
 	// SwapsAddresses means that the engine does not say which container an address is for.
 	SwapsAddresses bool
+	// NeedsDNSRoute means that the engine withholds DNS queries, and the plugin lacks DNS_DEFAULT_ROUTE=true.
+	NeedsDNSRoute bool
 	// KernelTooOldFor lists the features that need a newer kernel.
 	KernelTooOldFor []hostinfo.Requirement
 	// Sudo precedes the advised commands that need root.
@@ -59,6 +61,14 @@ type Command struct {
 
 // Run creates the network, unless it exists as requested.
 func (c Command) Run(ctx context.Context, r Request) error {
+	if err := c.createOrConfirm(ctx, r); err != nil {
+		return err
+	}
+	c.warnOfWithheldDNS(r)
+	return nil
+}
+
+func (c Command) createOrConfirm(ctx context.Context, r Request) error {
 	r, err := r.completeRange(c.Host)
 	if err != nil {
 		return err

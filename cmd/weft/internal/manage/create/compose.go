@@ -25,6 +25,7 @@ func (c Command) PrintCompose(r Request, dropsOptions bool) error {
 	if err != nil {
 		return err
 	}
+	c.warnOfWithheldDNS(r)
 	_, err = io.WriteString(c.Runner.Out, block)
 	return err
 }

@@ -1,6 +1,8 @@
 package create
 
 import (
+	"strings"
+
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/input"
@@ -53,5 +55,14 @@ func (c Command) warnOfLostDNS(n network) {
 	if lost := enginedefaults.LostDNS(c.EngineConfig, c.HostDNS); lost != "" && n.hasDNS() {
 		c.Warn("containers that use weft's DNS lose " + lost + " of Docker's setting dns; " +
 			"if they need those servers, put them into the host's /etc/resolv.conf")
+	}
+}
+
+// warnOfWithheldDNS says how the containers of a network with egress_allow or an egress gateway get outside names.
+func (c Command) warnOfWithheldDNS(r Request) {
+	hasEgressGateway := strings.Contains(r.given.options["egress"], ":")
+	if c.NeedsDNSRoute && (hasEgressGateway || r.given.options["egress_allow"] != "") {
+		c.Warn("containers of network " + r.given.name + " will find no outside names, " +
+			"because this Docker forwards no DNS queries without a default route; " + c.installation(r).Adapt(remedy.DNSDefaultRoute(c.Sudo)))
 	}
 }

@@ -1,0 +1,32 @@
+package create
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestWithheldDNSWarnsOnlyOfNetworksWithLimitedEgress(t *testing.T) {
+	const command = "type weft set DNS_DEFAULT_ROUTE=true"
+	for _, x := range []struct {
+		command        Command
+		plugin, option string
+		want           string
+	}{
+		{Command{NeedsDNSRoute: true}, DefaultPlugin, "egress_allow=pypi.org", command},
+		{Command{NeedsDNSRoute: true}, "lab", "egress=group:vpn", command + " --plugin lab"},
+		{Command{NeedsDNSRoute: true, Service: true}, DefaultPlugin, "egress=group:vpn", "in /etc/default/weft (then systemctl restart weft)"},
+		{Command{NeedsDNSRoute: true}, DefaultPlugin, "egress=none", ""},
+		{Command{}, DefaultPlugin, "egress_allow=pypi.org", ""},
+	} {
+		r, err := Flags{Plugin: x.plugin, Options: []string{x.option}}.Parse("sandbox")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got string
+		x.command.Warn = func(line string) { got = line }
+		x.command.warnOfWithheldDNS(r)
+		if !strings.HasSuffix(got, x.want) || (got == "") != (x.want == "") {
+			t.Errorf("%s: warned %q, want %q", x.option, got, x.want)
+		}
+	}
+}
