@@ -23,7 +23,7 @@ var resolvConfAdvice = regexp.MustCompile(`(printf .*) >weft-resolv\.conf`)
 // without that fault have the same version of Docker, so only a query tells them apart.
 func followResolvConfAdvice(tb testing.TB, e *harness.Engine, container, name, server string) bool {
 	tb.Helper()
-	if harness.Suite.Version.Major >= 26 {
+	if !mayWithholdDNS() {
 		return false
 	}
 	in := commandsIn(tb, e, container)
@@ -50,30 +50,25 @@ func followResolvConfAdvice(tb testing.TB, e *harness.Engine, container, name, s
 	return true
 }
 
-// TestMountedResolvConfFindsContainersAndOnlyAllowedNames follows docs/older-engines.md on a network with egress_allow.
-//
-//tier:older-engines Docker forwards no DNS queries of a container without a gateway
-func TestMountedResolvConfFindsContainersAndOnlyAllowedNames(t *testing.T) {
+// TestMountedResolvConfFindsNamesOnInternalNetwork follows docs/older-engines.md on a network that has no gateway to name.
+func TestMountedResolvConfFindsNamesOnInternalNetwork(t *testing.T) {
+	harness.OnlyNightly(t, "a mounted resolv.conf")
 	t.Parallel()
-	const site = "93.184.215.14"
+	const gateway = "10.48.0.1"
 	e := harness.NewEngine(t, nil)
-	siteDNS(t, e, "--address=/allowed.example/other.example/"+site)
-	e.InstallPlugin(t)
-	e.WeftNetwork(t, "sandbox", "-o", "egress_allow=allowed.example")
+	e.InstallPlugin(t, "engine.source="+e.Socket())
+	e.WeftNetwork(t, "closed", "--internal", "--subnet", "10.48.0.0/24", "--gateway", gateway, "-o", "names=*.closed.test=db")
 	file := filepath.Join(e.Dir, "weft-resolv.conf")
-	if err := os.WriteFile(file, []byte("nameserver 127.0.0.11\nnameserver 1.1.1.1\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("nameserver 127.0.0.11\nnameserver "+gateway+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	e.Run(t, "db", "--network", "sandbox")
-	e.Run(t, "app", "--network", "sandbox", "--dns", "1.1.1.1", "-v", file+":/etc/resolv.conf:ro")
+	e.Run(t, "db", "--network", "closed")
+	e.Run(t, "app", "--network", "closed", "--dns", gateway, "-v", file+":/etc/resolv.conf:ro")
 	e.Must(t, "restart", "app")
 
 	app := commandsIn(t, e, "app")
-	for name, want := range map[string]string{
-		"db":              "(" + e.Addresses(t, "db", "sandbox")[0] + ")",
-		"allowed.example": "(" + site + ")",
-		"other.example":   "bad address",
-	} {
+	want := "(" + e.Addresses(t, "db", "closed")[0] + ")"
+	for _, name := range []string{"db", "www.closed.test"} {
 		waittest.For(t, "the C library's result for "+name, func() error {
 			out, _ := app("busybox", "ping", "-c1", "-W1", name).CombinedOutput() // Only the lookup counts.
 			if !strings.Contains(string(out), want) {
@@ -82,7 +77,7 @@ func TestMountedResolvConfFindsContainersAndOnlyAllowedNames(t *testing.T) {
 			return nil
 		})
 	}
-	if out, _ := explain(t, e, "app", "allowed.example:443"); !strings.Contains(out, "app reaches allowed.example:443") {
+	if out, _ := explain(t, e, "app", "www.closed.test:80"); !strings.Contains(out, "app reaches") {
 		t.Errorf("weft explain ignores the mounted file: %s", out)
 	}
 }

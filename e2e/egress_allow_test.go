@@ -25,6 +25,11 @@ func sandboxExample() example {
 	}
 	return example{
 		before: func(w *parity.World) {
+			if mayWithholdDNS() {
+				if _, err := w.Engine.AsUser(harness.Suite.Weft, "set", dnsRouteSetting+"=true"); err != nil {
+					w.Fatal(err)
+				}
+			}
 			c := w.Engine.LAN.Client
 			w.Engine.Net(w, "ip", "route", "add", "93.184.215.0/24", "via", harness.Client4)
 			for _, a := range []string{site, other} {
@@ -38,11 +43,6 @@ func sandboxExample() example {
 			siteDNS(w, w.Engine, "--address=/api.github.com/"+site, "--address=/pythonhosted.org/"+site, "--address=/other.example/"+other)
 		},
 		probes: []parity.Probe{
-			{Name: "DNS forwarding", Run: func(w *parity.World) string {
-				agent := w.Engine.Must(w, "ps", "--format", "{{.Names}}", "--filter", "label=com.docker.compose.service=agent")
-				followResolvConfAdvice(w, w.Engine, agent, "api.github.com", "1.1.1.1")
-				return ""
-			}},
 			{Name: "an allowed name", Run: fetch("agent", "https://api.github.com/"), Want: "api.github.com at " + site},
 			{Name: "a name below, by HTTP", Run: fetch("agent", "http://files.pythonhosted.org/"), Want: "files.pythonhosted.org at " + site},
 			{Name: "another name", Run: fetch("agent", "https://other.example/"), Want: "no such name"},

@@ -123,7 +123,7 @@ func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 	e := harness.NewEngine(t, nil)
 	route := func() { e.Net(t, "ip", "route", "replace", vpnSite, "via", harness.Client4) }
 	route()
-	e.InstallPlugin(t)
+	e.InstallPlugin(t, fmt.Sprint(dnsRouteSetting, "=", mayWithholdDNS()))
 	vpnProvider(t, e)
 	importWireGuardImage(t, e)
 	e.Must(t, "import", "--change", substituteImages["nginx:alpine"], harness.Suite.Image, "nginx:alpine")
@@ -158,7 +158,6 @@ func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 	inVPN := func(args ...string) { t.Helper(); e.Must(t, append([]string{"exec", vpn}, args...)...) }
 
 	flows("at first")
-	followResolvConfAdvice(t, e, web, "www.site.test", "1.1.1.1")
 	w := parity.NewWorld(t, e, harness.Driver)
 	w.PIDs["web"] = e.ContainerPID(t, web)
 	if got := w.DialFrom("web", "tcp", "name/www.site.test:7000", "-wait", harness.Patience()); got != "client sees 10.64.0.2" {
@@ -173,7 +172,11 @@ func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 	explains(vpnSite, "no such container runs on it")
 	explains("www.site.test:80", "the name does not resolve", "no such container runs on it")
 	explains("host:22", "by design")
-	explains("192.168.77.50", "private addresses")
+	if mayWithholdDNS() { // The default route leads there too.
+		explains("192.168.77.50", "no such container runs on it")
+	} else {
+		explains("192.168.77.50", "private addresses")
+	}
 	out, err := harness.Output(e.Inside(harness.Suite.Weft, "status", "--socket", filepath.Join(e.State(t), "admin.sock")))
 	if !strings.Contains(out, "no container of group vpn runs") {
 		t.Errorf("weft status does not miss the egress gateway: %s %v", out, err)

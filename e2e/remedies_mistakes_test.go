@@ -114,7 +114,8 @@ var omissionCases = []remedyCase{
 	},
 	{
 		cause: "filtered", when: "before the ports of egress_allow", question: "agent lan.site.test:7000",
-		setUp: shell("network cage -o egress_allow=lan.site.test:7000," + lanServer + "; start agent --network cage --dns " + harness.Client4),
+		setUp: inOrder(setsDNSRouteIfNeeded,
+			shell("network cage -o egress_allow=lan.site.test:7000,"+lanServer+"; start agent --network cage --dns "+harness.Client4)),
 		fault: shell("iptables -A INPUT -i lo -j ACCEPT; iptables -A INPUT -i lan0 -j ACCEPT; iptables -P INPUT DROP"),
 		says:  []string{"port 4795", "port 4796"}, types: []string{"iptables -A INPUT"},
 		undo: shell("iptables -P INPUT ACCEPT; iptables -F INPUT"),
