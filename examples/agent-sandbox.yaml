@@ -1,7 +1,7 @@
 # A sandbox for an AI agent or a CI job. It reaches the names below by HTTPS and
 # HTTP, and nothing else: not the LAN, the host, or a cloud's metadata. To see
 # what it was refused: weft status refused
-# With Debian 12's Docker, DNS needs one more step: see docs/older-engines.md.
+# With Debian 12's Docker, DNS needs a setting: see docs/older-engines.md.
 #
 #   docker compose -p sandbox -f examples/agent-sandbox.yaml up -d
 services:
