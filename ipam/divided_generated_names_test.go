@@ -112,14 +112,10 @@ func TestDividedStoppedContainerWithoutNameKeepsAddressBelowShare(t *testing.T) 
 
 func TestDividedHostGetsAddressOfGeneratedNameWhileOwnerIsAway(t *testing.T) {
 	t.Parallel()
-	hang := func(ctx context.Context, _ string, _ []byte) []byte {
-		<-ctx.Done()
-		return nil
-	}
 	for name, leave := range map[string]func(*site){
 		"off":     (*site).off,
 		"silent":  (*site).mute,
-		"hanging": func(s *site) { s.port.set(func() { s.port.answer = hang }) },
+		"hanging": (*site).hang,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -190,11 +190,7 @@ func TestDividedNameKeepsAddressWhileOwnerHangs(t *testing.T) {
 		all[1].hello = 0 // 0 selects the default wait time
 		all[1].again()
 		play(t, l, all, div24, fullBlock)
-		hang := func(ctx context.Context, _ string, _ []byte) []byte {
-			<-ctx.Done()
-			return nil
-		}
-		l.set(func() { all[0].port.answer = hang })
+		all[0].hang()
 		play(t, l, all, div24, `
 			beta: addr P for new -> error: …host alpha…; try again
 			beta: addr P for web -> 10.44.0.251/24`)

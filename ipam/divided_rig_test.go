@@ -248,6 +248,16 @@ func (s *site) mute() {
 	s.port.set(func() { s.port.answer = func(context.Context, string, []byte) []byte { return nil } })
 }
 
+// hang makes each request to the host last until its sender gives up.
+func (s *site) hang() {
+	s.port.set(func() {
+		s.port.answer = func(ctx context.Context, _ string, _ []byte) []byte {
+			<-ctx.Done()
+			return nil
+		}
+	})
+}
+
 // again restarts the plugin; reboot restarts the host.
 func (s *site) again()  { s.tb.Helper(); s.off(); s.on() }
 func (s *site) reboot() { s.tb.Helper(); s.boot++; s.again() }

@@ -108,9 +108,9 @@ func (s reservingServer) Acquire(ctx context.Context, link string, client dhcp.I
 }
 
 // attach makes the calls that start a container with --ip firstLeased, and with a MAC address unless that is zero.
-func (l *dhcpHost) attach(pool, name string, mac options.MAC) {
+func (l *dhcpHost) attach(name string, mac options.MAC) {
 	l.tb.Helper()
-	if got := l.addressFor(pool, name, firstLeased); got != firstLeased+"/24" {
+	if got := l.addressFor(leasedPool, name, firstLeased); got != firstLeased+"/24" {
 		l.tb.Fatalf("%s: %s", name, got)
 	}
 	subnet, a := netip.MustParsePrefix(leasedSubnet), netip.MustParseAddr(firstLeased)
@@ -125,7 +125,7 @@ func TestServiceStartsAfterHooksWithDHCP(t *testing.T) {
 	}
 	// run starts and stops the service, as before it had a hook, and returns its MAC address.
 	run := func(l *dhcpHost) options.MAC {
-		l.attach(leasedPool, "web", options.MAC{})
+		l.attach("web", options.MAC{})
 		defer l.stopContainers(firstLeased)
 		return l.macAt(firstLeased)
 	}
@@ -141,7 +141,7 @@ func TestServiceStartsAfterHooksWithDHCP(t *testing.T) {
 			reserve(l)
 		}},
 		"pinned": {before: func(l *dhcpHost) {
-			l.attach(leasedPool, "", options.MAC{})
+			l.attach("", options.MAC{})
 			l.orderPin("pin", firstLeased)
 			l.stopContainers(firstLeased)
 			run(l)
@@ -174,7 +174,7 @@ func TestServiceStartsAfterHooksWithDHCP(t *testing.T) {
 			c.before(l)
 			l.poolUsers = func(string, netip.Prefix) int { return 1 } // a reboot forgets it
 			for _, container := range []string{"zen_bell", "zen_bohr", "web", "zen_bell2", "web"} {
-				l.attach(leasedPool, container, c.mac)
+				l.attach(container, c.mac)
 				l.startContainer("zen_curie", firstLeased, "error: address 10.77.0.100 ")
 				l.stopContainers(firstLeased)
 			}
@@ -229,7 +229,7 @@ func TestStandInLeavesOwnerItsMAC(t *testing.T) {
 			l, server := newPendingHost(t)
 			server.err = nil
 			l.orderSays(Order{Do: "reserve", Name: "web", Address: a}, "is reserved")
-			l.attach(leasedPool, "web", c.owner)
+			l.attach("web", c.owner)
 			l.dhcp.Servers = reservingServer{l.server, l.macAt(firstLeased)}
 			l.stopContainers(firstLeased)
 
