@@ -245,12 +245,3 @@ func (h tailscaleHost) acceptDNS(t *testing.T) {
 		printf 'nameserver `+magicDNS+`\nsearch example.ts.net\n' >/etc/resolv.conf.tmp
 		mv /etc/resolv.conf.tmp /etc/resolv.conf`)
 }
-
-// down is `tailscale down` after acceptDNS: the routes into the tunnel end, and the earlier resolv.conf returns.
-//
-// Upstream: Tailscale 1.103.0: net/dns/direct.go, restoreBackup.
-func (h tailscaleHost) down(t *testing.T) {
-	t.Helper()
-	h.Net(t, "sh", "-ec", "ip -4 route flush table 52; ip -6 route flush table 52")
-	hostShell(t, h.Engine, "mv "+resolvConfBackup+" /etc/resolv.conf")
-}

@@ -17,6 +17,7 @@ import (
 var pluginRemedies = []remedySite{
 	{name: "plugin", start: hostWithDHCP, cases: onlyPluginCases},
 	{name: "second-plugin", start: hostWithSecondPlugin, cases: secondPluginCases},
+	{name: "resolv-conf", start: hostWithOwnResolvConf, cases: resolvConfCases},
 }
 
 var onlyPluginCases = []remedyCase{
@@ -106,6 +107,38 @@ var onlyPluginCases = []remedyCase{
 		says:  []string{"forward all traffic"},
 		types: []string{"weft set FORWARD_GUARD=off"}, undo: configuresDocker("", nil),
 	},
+}
+
+// hostWithOwnResolvConf returns a host whose resolv.conf can be renamed, and whose DNS server knows www.site.test.
+func hostWithOwnResolvConf(t *testing.T) site {
+	t.Helper()
+	e := harness.NewEngineWith(t, nil, withOwnEtc(t))
+	siteDNS(t, e)
+	e.InstallPlugin(t, "engine.source="+e.Socket())
+	return site{hosts: harness.Members{e}}
+}
+
+var resolvConfCases = []remedyCase{
+	{
+		finding: "resolvers-outdated", when: "after tailscale up",
+		setUp: inOrder(startsAppWithWeftDNS, appFinds("www.site.test", "192.0.2.7")),
+		fault: func(u *siteUser) { startTailscale(u.t, u.e).acceptDNS(u.t) },
+		types: []string{"weft set --restart"}, check: appFinds(magicDNSPeer, tailnetPeer4),
+	},
+	{
+		finding: "resolvers-outdated", when: "after tailscale down",
+		setUp: inOrder(shell("echo nameserver "+magicDNS+" >/etc/resolv.conf; weft set --restart"), startsAppWithWeftDNS),
+		fault: shell("echo nameserver " + harness.NameServer + " >" + resolvConfBackup + "; mv " + resolvConfBackup + " /etc/resolv.conf"),
+		types: []string{"weft set --restart"}, check: appFinds("www.site.test", "192.0.2.7"),
+	},
+}
+
+var startsAppWithWeftDNS = shell("network shop --subnet " + net1 + " --gateway " + shopGateway + " -o dns=true; " +
+	"start app --network shop --dns " + shopGateway)
+
+// appFinds returns a step that waits until weft's DNS gives the container app an address for a name.
+func appFinds(name, address string) step {
+	return func(u *siteUser) { resolves(u.t, commandsIn(u.t, u.e, "app"), name, shopGateway, address) }
 }
 
 // secondPluginCases have faults of the plugin lab, which a command without --plugin or --instance would miss.

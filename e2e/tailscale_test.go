@@ -44,28 +44,3 @@ func TestContainersWorkWithTailscaleExitNode(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-// TestRestartFollowsTailscalesResolvConf takes the step that docs/clusters.md has for a replaced resolv.conf.
-func TestRestartFollowsTailscalesResolvConf(t *testing.T) {
-	t.Parallel()
-	harness.OnlyNightly(t, "MagicDNS")
-	const gateway, site, siteAddress = "10.201.0.1", "www.site.test", "192.0.2.7"
-	e := harness.NewEngineWith(t, nil, withOwnEtc(t))
-	siteDNS(t, e)
-	e.InstallPlugin(t, "engine.source="+e.Socket())
-	e.WeftNetwork(t, "shop", "--subnet", net1, "--gateway", gateway, "-o", "dns=true")
-	e.Run(t, "app", "--network", "shop", "--dns", gateway)
-	app := commandsIn(t, e, "app")
-	resolves(t, app, site, gateway, siteAddress)
-	h := startTailscale(t, e)
-
-	h.acceptDNS(t)
-	e.Run(t, "later", "--network", "shop")
-	resolves(t, commandsIn(t, e, "later"), magicDNSPeer, "127.0.0.11", tailnetPeer4)
-	hostShell(t, e, "$weft set --restart")
-	resolves(t, app, magicDNSPeer, gateway, tailnetPeer4)
-
-	h.down(t)
-	hostShell(t, e, "$weft set --restart")
-	resolves(t, app, site, gateway, siteAddress)
-}

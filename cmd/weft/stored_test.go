@@ -435,7 +435,7 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmp.Comparer(func(a, b netip.Prefix) bool { return a == b }),
 		cmp.Comparer(func(a, b netip.AddrPort) bool { return a == b }),
 		cmpopts.EquateEmpty(),
-		cmpopts.IgnoreFields(hoststatus.Host{}, "Version", "Commit", "HostID", "DHCP", "Cluster", "Refused", "RefusedTotal"),
+		cmpopts.IgnoreFields(hoststatus.Host{}, "Version", "Commit", "HostID", "DNSServers", "DHCP", "Cluster", "Refused", "RefusedTotal"),
 		cmpopts.IgnoreFields(status.Status{}, "Drift", "Guard", "Unclaimed"),
 		cmpopts.IgnoreFields(status.Network{}, "Name", "Unchecked"),
 		cmpopts.IgnoreFields(status.Endpoint{}, "Container", "State", "Refused"),

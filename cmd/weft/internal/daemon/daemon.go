@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/metrics"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/selftest"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/restore"
+	"github.com/weftnet/weft/cmd/weft/internal/proxy/resolver"
 	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/logs"
@@ -194,6 +195,7 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 		doc.EndpointsLost = p.endpointsLost
 		doc.WrongSettings = d.settings.warnings()
 		doc.ReplacedForwardRules = p.kernel.ReplacedForwardRules()
+		doc.DNSServers = resolver.HostServers()
 		doc.SetFailed(d.loops.Failed(), metricsLoop)
 		if doc.Status, err = p.driver.Status(ctx); err != nil {
 			return doc, err

@@ -19,6 +19,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/portreader"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
+	"github.com/weftnet/weft/cmd/weft/internal/proxy/resolver"
 	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/engine"
@@ -104,6 +105,8 @@ type Facts struct {
 	noNameserver bool
 	// hostDNS lists the servers in the host's resolv.conf.
 	hostDNS []netip.Addr
+	// wantedDNS lists the same servers as a plugin reports them.
+	wantedDNS []string
 	// pluginConfigs lists the files in which the engine notes that weft's plugins are enabled.
 	pluginConfigs []string
 
@@ -168,6 +171,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	f.hasServiceRecords = err == nil
 	f.noNameserver = lacksNameserver(root)
 	f.hostDNS = enginedefaults.HostDNS(filepath.Join(root, "etc/resolv.conf"))
+	f.wantedDNS = resolver.ServersIn(filepath.Join(root, "etc/resolv.conf"))
 	f.DisabledForSwarm = f.disabledSwarmPlugins()
 	f.DamagedPlugins = f.damagedPlugins()
 	f.readUnfinishedMoves()

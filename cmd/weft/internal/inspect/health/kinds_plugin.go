@@ -9,6 +9,7 @@ const (
 	MetricsUnserved    Code = "metrics-unserved"
 	SettingWrong       Code = "setting-wrong"
 	NamesUnserved      Code = "names-unserved"
+	ResolversOutdated  Code = "resolvers-outdated"
 	StateFileMissing   Code = "state-file-missing"
 	Unclaimed          Code = "unclaimed"
 	PluginDamaged      Code = "plugin-damaged"
@@ -60,6 +61,11 @@ var pluginKinds = map[Code]Kind{
 		Severity: Warning, Title: "weft's DNS finds no containers",
 		Follows: "the host and other hosts do not find the network's containers by name",
 		Do:      "run weft install --docker-socket, " + remedy.SocketRisk + ": docs/install.md, Docker's socket",
+	},
+	ResolversOutdated: {
+		Severity: Warning, Title: "weft's DNS asks other servers than the host does",
+		Follows: "containers that use weft's DNS or egress_allow may not find outside names",
+		Do:      "weft set --restart",
 	},
 	StateFileMissing: {
 		Severity: Warning, Title: "a file is missing from weft's state directory, which docker plugin rm deletes",

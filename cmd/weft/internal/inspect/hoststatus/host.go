@@ -49,6 +49,8 @@ type Host struct {
 	// ReplacedForwardRules lists the iptables programs in whose FORWARD chain the plugin has, since it started, replaced
 	// a rule that had lost its mark match.
 	ReplacedForwardRules []string `json:"replacedForwardRules,omitempty"`
+	// DNSServers lists the servers to which weft's DNS forwards queries. It is nil if the plugin does not report them.
+	DNSServers []string `json:"dnsServers,omitzero"`
 	status.Status
 	Pools []report.Pool `json:"pools"`
 	// KeptNames lists the saved bindings: the addresses that container names had in removed networks.

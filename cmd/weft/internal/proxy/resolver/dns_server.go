@@ -55,8 +55,8 @@ type Config struct {
 	// bind-mounts that file, so the plugin reads the old one until it restarts.
 	Outdated func()
 
-	upstream func() ([]string, error) // upstream lets tests replace the list of upstream resolvers
-	conf     string                   // conf lets tests replace the path of resolv.conf
+	upstream func() []string // upstream lets tests replace the list of upstream resolvers
+	conf     string          // conf lets tests replace the path of resolv.conf
 }
 
 // server is a running resolver.

@@ -38,7 +38,7 @@ func serve(t *testing.T, change func(*Config)) string {
 		Name: func(a, _ netip.Addr) (string, bool) {
 			return map[netip.Addr]string{web4: "web.blue", web6: "web.blue"}[a], netip.MustParsePrefix("10.44.0.0/16").Contains(a) || a == web6
 		},
-		upstream: func() ([]string, error) { return nil, nil },
+		upstream: func() []string { return nil },
 	}
 	if change != nil {
 		change(&c)
@@ -139,7 +139,7 @@ func TestUnknownNamesAreForwardedWithFailover(t *testing.T) {
 	})
 	list := []string{bad, good}
 	at := serve(t, func(c *Config) {
-		c.Forward, c.upstream = true, func() ([]string, error) { return list, nil }
+		c.Forward, c.upstream = true, func() []string { return list }
 	})
 	a, _, err := (&dns.Client{Timeout: waittest.Timeout}).Exchange(new(dns.Msg).SetQuestion("example.org.", dns.TypeA), at)
 	if err != nil {
@@ -155,7 +155,7 @@ func TestUnknownNamesAreForwardedWithFailover(t *testing.T) {
 		t.Errorf("a whole zone: %s", got)
 	}
 	at = serve(t, func(c *Config) {
-		c.Forward, c.upstream = true, func() ([]string, error) { return []string{bad}, nil }
+		c.Forward, c.upstream = true, func() []string { return []string{bad} }
 	})
 	if got := query(t, "udp", at, "example.org.", dns.TypeA); got != "SERVFAIL" {
 		t.Errorf("no resolver answers: %s", got)
@@ -173,7 +173,7 @@ func TestEDNSOptionsAreNotForwarded(t *testing.T) {
 		a.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_NSID{Code: dns.EDNS0NSID, Nsid: "aa"}}
 		_ = w.WriteMsg(a)
 	})
-	at := serve(t, func(c *Config) { c.Forward, c.upstream = true, func() ([]string, error) { return []string{far}, nil } })
+	at := serve(t, func(c *Config) { c.Forward, c.upstream = true, func() []string { return []string{far} } })
 	opt := func(version uint8, do bool) dns.RR {
 		o := new(dns.Msg).SetEdns0(4096, do).IsEdns0()
 		o.SetVersion(version)
@@ -422,7 +422,7 @@ func TestLookupGivesTTLOnlyToCompleteAnswers(t *testing.T) {
 			}
 			_ = w.WriteMsg(a)
 		})
-		list, ttl, err := lookup(t.Context(), "web", func() ([]string, error) { return []string{at}, nil })
+		list, ttl, err := lookup(t.Context(), "web", func() []string { return []string{at} })
 		slices.SortFunc(list, netip.Addr.Compare)
 		if got := fmt.Sprint(list, " ", ttl); err != nil || got != c.want {
 			t.Errorf("%s: %s, %v, want %s", what, got, err, c.want)

@@ -4,5 +4,5 @@
 // the package knows nothing of networks or hosts. It can forward other queries to this host's resolvers, and caches
 // nothing.
 //
-// Entry points: [Run], [Lookup], [LookupAt], [CheckPort].
+// Entry points: [Run], [Lookup], [LookupAt], [CheckPort], [HostServers].
 package resolver

@@ -18,11 +18,11 @@ func Lookup(ctx context.Context, name string) (list []netip.Addr, ttl time.Durat
 
 // LookupAt is like Lookup, but queries the given server.
 func LookupAt(ctx context.Context, at netip.AddrPort, name string) ([]netip.Addr, error) {
-	list, _, err := lookup(ctx, name, func() ([]string, error) { return []string{at.String()}, nil })
+	list, _, err := lookup(ctx, name, func() []string { return []string{at.String()} })
 	return list, err
 }
 
-func lookup(ctx context.Context, name string, upstream func() ([]string, error)) (list []netip.Addr, ttl time.Duration, err error) {
+func lookup(ctx context.Context, name string, upstream func() []string) (list []netip.Addr, ttl time.Duration, err error) {
 	type answer struct {
 		msg *dns.Msg
 		v6  bool

@@ -2,26 +2,21 @@ package resolver
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
-	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/miekg/dns"
 )
-
-const resolvConf = "/etc/resolv.conf"
 
 // forwardTimeout covers all of the host's resolvers together. The engine waits 4 s for this server. Tests raise it.
 var forwardTimeout = 3500 * time.Millisecond
 
 // forward returns the answer of a resolver of this host, or nil.
 func (s *server) forward(q *dns.Msg, tcp bool) *dns.Msg {
-	list, err := s.upstream()
-	if err != nil || len(list) == 0 {
+	list := s.upstream()
+	if len(list) == 0 {
 		return nil
 	}
 	c := &dns.Client{Timeout: forwardTimeout / time.Duration(len(list)), UDPSize: dns.MaxMsgSize}
@@ -61,26 +56,4 @@ func (s *server) exchange(c *dns.Client, q *dns.Msg, at string) (*dns.Msg, error
 	defer func() { _ = to.Close() }()
 	got, _, err := c.ExchangeWithConn(q, to)
 	return got, err //nolint:wrapcheck // the caller only tests for nil
-}
-
-// upstream returns the resolvers of this host. It reads resolv.conf on every call, because the file may change.
-func upstream() (list []string, err error) {
-	c, err := dns.ClientConfigFromFile(resolvConf)
-	if err != nil {
-		return nil, fmt.Errorf("read the host's resolvers: %w", err)
-	}
-	for _, a := range c.Servers[:min(len(c.Servers), 3)] {
-		list = append(list, net.JoinHostPort(a, c.Port))
-	}
-	return list, nil
-}
-
-// replaced reports whether a bind-mounted file has been deleted or replaced on the host.
-func replaced(path string) bool {
-	f, err := os.Stat(path)
-	if err != nil {
-		return false
-	}
-	s, ok := f.Sys().(*syscall.Stat_t)
-	return ok && s.Nlink == 0
 }
