@@ -46,6 +46,9 @@ reach the outside and the host. That opens nothing to the LAN. Bridges that you 
 If dhcpcd, ConnMan or systemd-networkd would configure weft's interfaces, they are excluded in its
 configuration. No link goes down. ConnMan reads the change only when you restart it.
 
+With systemd, the units weft-resolv.path and weft-resolv.service give the plugin a copy of
+/etc/resolv.conf whenever that changes, so that weft's DNS asks the same servers as the host.
+
 If a step fails, or you press Ctrl-C, the earlier ones are undone. An upgrade that works stays, even
 if new settings then fail. The command ends with weft doctor, whose findings do not change the exit
 code. To remove everything again, type weft uninstall --all.`,
@@ -139,7 +142,11 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 		manualChanged := installManual(ctx, in, t.command.Path)
 		changed = changed || manualChanged
 	}
-	if !changed {
+	unitSteps := t.units.Install(ctx)
+	if err := runner.Run(ctx, unitSteps...); err != nil { // /etc may be read-only.
+		in.Host.Warn(fmt.Sprintf("weft's DNS will not notice if a program replaces /etc/resolv.conf: %v", err))
+	}
+	if !changed && len(unitSteps) == 0 {
 		p.printNote("weft is already installed; nothing is changed.")
 	}
 	if in.Bundle == "" && len(given) == 0 {

@@ -26,6 +26,7 @@ type installTarget struct {
 	command   install.Command
 	binDirSet bool // binDirSet is true if --bin-dir chose the command's directory.
 	firewalld install.Firewalld
+	units     install.ResolverUnits
 }
 
 func (t installTarget) allPlugins() []install.Plugin {
@@ -87,6 +88,7 @@ func (p program) findInstallTarget(ctx context.Context, name, binDir string) (t 
 		return t, err
 	}
 	t.firewalld = install.Firewalld{Client: steps.Program{Name: "firewall-cmd"}, Ignore: t.engine.Rootless()}
+	t.units = install.ResolverUnits{Root: p.root, Ignore: t.engine.Rootless()}
 	t.command.NewerPlugin = install.NewerPlugin(t.allPlugins(), version)
 	t.binDirSet = binDir != ""
 	if !t.binDirSet {

@@ -65,7 +65,7 @@ var pluginKinds = map[Code]Kind{
 	ResolversOutdated: {
 		Severity: Warning, Title: "weft's DNS asks other servers than the host does",
 		Follows: "containers that use weft's DNS or egress_allow may not find outside names",
-		Do:      "weft set --restart",
+		Do:      "type `weft set --restart`; on a host with systemd, `weft install` also makes weft follow later changes",
 	},
 	StateFileMissing: {
 		Severity: Warning, Title: "a file is missing from weft's state directory, which docker plugin rm deletes",

@@ -52,7 +52,7 @@ type Config struct {
 	// Complete answers "no such name" for other names, because the client has no other server for them.
 	Complete bool
 	// Outdated is called when no upstream resolver responds and the host has replaced resolv.conf. The engine
-	// bind-mounts that file, so the plugin reads the old one until it restarts.
+	// bind-mounts that file, so the plugin reads the old one until it restarts, or the host gives it a copy.
 	Outdated func()
 
 	upstream func() []string // upstream lets tests replace the list of upstream resolvers
@@ -86,7 +86,6 @@ func (c Config) serve(ctx context.Context, packets *net.UDPConn, streams net.Lis
 	if c.upstream == nil {
 		c.upstream = upstream
 	}
-	c.conf = cmp.Or(c.conf, resolvConf)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	s := &server{Config: c, ctx: ctx}
@@ -244,7 +243,7 @@ func (s *server) find(q *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 		}
 		return got
 	}
-	if s.Outdated != nil && replaced(s.conf) {
+	if s.Outdated != nil && replaced(cmp.Or(s.conf, currentConf())) {
 		s.Outdated()
 	}
 	return a.SetRcode(q, dns.RcodeServerFailure)

@@ -66,7 +66,7 @@ func lookup(ctx context.Context, name string, upstream func() []string) (list []
 	switch {
 	case len(list) > 0 || failed == 0:
 		return list, ttl, nil
-	case replaced(resolvConf):
+	case replaced(currentConf()):
 		err = errors.New("the host has replaced /etc/resolv.conf since the plugin started; restart the plugin")
 	default:
 		err = errors.New("the host's resolvers do not answer")
@@ -75,7 +75,7 @@ func lookup(ctx context.Context, name string, upstream func() []string) (list []
 }
 
 // Loopback returns the first resolver of this host with an IPv4 loopback address, or "".
-func Loopback() string { return loopback(resolvConf) }
+func Loopback() string { return loopback(currentConf()) }
 
 // loopback ignores systemd-resolved if it is the only resolver, because the engine then uses its upstream servers.
 func loopback(conf string) string {

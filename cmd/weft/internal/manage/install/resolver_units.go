@@ -1,0 +1,85 @@
+package install
+
+import (
+	"context"
+	_ "embed" // for the units
+	"os"
+	"path/filepath"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+)
+
+const (
+	pathUnit    = "weft-resolv.path"
+	serviceUnit = "weft-resolv.service"
+)
+
+var (
+	//go:embed units/weft-resolv.path
+	pathUnitText string
+	//go:embed units/weft-resolv.service
+	serviceUnitText string
+)
+
+// ResolverUnits are the units of systemd that give weft's plugins a copy of /etc/resolv.conf whenever it changes.
+// Without systemd, there are no steps.
+type ResolverUnits struct {
+	Root   string // Root replaces "/" in tests.
+	Ignore bool   // Ignore is for rootless Docker, which has a resolv.conf of its own.
+}
+
+// Install returns the steps that write the units and start them.
+func (u ResolverUnits) Install(ctx context.Context) []steps.Step {
+	if !u.applies() {
+		return nil
+	}
+	list := append(u.write(pathUnit, pathUnitText), u.write(serviceUnit, serviceUnitText)...)
+	if len(list) == 0 && unitIs(ctx, "enabled", pathUnit) && unitIs(ctx, "enabled", serviceUnit) && unitIs(ctx, "active", pathUnit) {
+		return nil
+	}
+	sync := steps.Check(func(context.Context) error { return safefile.SyncFileSystem(u.dir()) }) // systemctl does not flush its links.
+	return append(list, systemctlStep("enable", "--now", pathUnit, serviceUnit), sync)
+}
+
+// Uninstall returns the steps that stop the units and remove them.
+func (u ResolverUnits) Uninstall() (list []steps.Step) {
+	if !u.applies() {
+		return nil
+	}
+	for _, unit := range []string{pathUnit, serviceUnit} {
+		if file := filepath.Join(u.dir(), unit); exists(file) {
+			remove := steps.Step{Line: steps.Line("rm", file), Do: func(context.Context) error { return safefile.Remove(file) }}
+			list = append(list, systemctlStep("disable", "--now", unit), remove)
+		}
+	}
+	if len(list) == 0 {
+		return nil
+	}
+	return append(list, systemctlStep("daemon-reload"))
+}
+
+func (u ResolverUnits) applies() bool {
+	return !u.Ignore && exists(filepath.Join("/", u.Root, "run/systemd/system"))
+}
+
+func (u ResolverUnits) dir() string { return filepath.Join("/", u.Root, "etc/systemd/system") }
+
+// write returns the step that writes a unit's file, or none if it has that text.
+func (u ResolverUnits) write(unit, text string) []steps.Step {
+	file := filepath.Join(u.dir(), unit)
+	if present, err := os.ReadFile(file); err == nil && string(present) == text {
+		return nil
+	}
+	return []steps.Step{{Line: "# write " + file, Do: func(context.Context) error { return safefile.Replace(file, []byte(text)) }}}
+}
+
+// unitIs reports whether a unit is "enabled" or "active".
+func unitIs(ctx context.Context, state, unit string) bool {
+	_, err := steps.Program{Name: "systemctl"}.Output(ctx, "is-"+state, unit)
+	return err == nil
+}
+
+func systemctlStep(args ...string) steps.Step {
+	return managerStep(append([]string{"systemctl"}, args...))
+}
