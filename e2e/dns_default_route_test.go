@@ -88,7 +88,7 @@ func (h limitedHost) hasDefaultRoute(container string) bool {
 // follows types all commands of an advice, which must name its price first.
 func (h limitedHost) follows(advice string) {
 	h.t.Helper()
-	remedyCase{says: []string{"default route", "second network", "private addresses", "restart the plugin", dnsRouteSetting}}.wantWords(h.t, advice)
+	remedyCase{says: []string{"default route", "second network", "private addresses", "the plugin restarts", dnsRouteSetting}}.wantWords(h.t, advice)
 	for _, command := range remedy.Commands(advice) {
 		h.pastes(command)
 	}

@@ -17,13 +17,19 @@ func checkDNSForwarding(f Facts) (list []health.Finding) {
 		return nil
 	}
 	for _, p := range f.Plugins {
-		if f.Engine.ForwardsDNS() && p.Settings["DNS_DEFAULT_ROUTE"] == "true" {
-			list = append(list, health.DNSRouteUnneeded.Of("", "Docker %s", f.Engine.Version).For(p.Installation))
+		givesRoute := p.Settings["DNS_DEFAULT_ROUTE"] == "true"
+		if givesRoute && f.Engine.ForwardsDNS() {
+			list = append(list, health.DNSRouteUnneeded.Of("", "Docker %s", f.Engine.Version))
 		}
-		if names := f.withheldDNSOf(p); len(names) > 0 {
-			finding := health.DNSWithheld.Of("", "%s", strings.Join(names, ", "))
-			list = append(list, finding.RestartingBy(f.restartAdvice(names...)).For(p.Installation))
+		names := f.withheldDNSOf(p)
+		if len(names) == 0 {
+			continue
 		}
+		finding := health.DNSWithheld.Of("", "%s", strings.Join(names, ", "))
+		if givesRoute { // The containers have started before it was set.
+			finding.Do = "docker restart CONTAINER"
+		}
+		list = append(list, finding.RestartingBy(f.restartAdvice(names...)))
 	}
 	return list
 }

@@ -78,3 +78,11 @@ func TestDNSDefaultRouteIsUnneededOnlyOnEnginesThatAreKnownToWork(t *testing.T) 
 		}
 	}
 }
+
+func TestWithheldDNSNeedsOnlyRestartOnceDefaultRouteIsSet(t *testing.T) {
+	f := sandboxFacts("25.0.5")
+	f.Plugins[0].Settings = map[string]string{"DNS_DEFAULT_ROUTE": "true"}
+	if do := remedyAmong(f.Findings(), health.DNSWithheld); do != "docker restart app" {
+		t.Errorf("remedy %q", do)
+	}
+}

@@ -121,8 +121,8 @@ var containerKinds = map[Code]Kind{
 	DNSRouteUnneeded: {
 		Severity: Note, Title: "this Docker does not need the setting DNS_DEFAULT_ROUTE",
 		Follows: "containers with --dns get a default route, which can replace the one of a second network",
-		Do: "to end that at each container's next start, and restart the plugin, which ends open connections to names of egress_allow, " +
-			"type weft set DNS_DEFAULT_ROUTE=false",
+		Do: "type weft set DNS_DEFAULT_ROUTE=false; the plugin restarts, which ends open connections to names of egress_allow; " +
+			"each container loses the route at its next start",
 	},
 	PoolFull: {
 		Severity: Warning, Title: "a pool is nearly full",

@@ -60,7 +60,13 @@ func (u ResolverUnits) Uninstall() (list []steps.Step) {
 }
 
 func (u ResolverUnits) applies() bool {
-	return !u.Ignore && exists(filepath.Join("/", u.Root, "run/systemd/system"))
+	return !u.Ignore && !u.masked() && exists(filepath.Join("/", u.Root, "run/systemd/system"))
+}
+
+// masked reports whether the host's owner has turned the units off with systemctl mask.
+func (u ResolverUnits) masked() bool {
+	target, _ := os.Readlink(filepath.Join(u.dir(), pathUnit)) // A file that is no link has no target.
+	return target == os.DevNull
 }
 
 func (u ResolverUnits) dir() string { return filepath.Join("/", u.Root, "etc/systemd/system") }
