@@ -78,10 +78,12 @@ func TestDNSFollowsReplacedResolvConf(t *testing.T) {
 	h := &resolverHost{ManagedHost: lan.Boot(t, "one", harness.Networkd), t: t}
 	h.Unpack(t, harness.Suite.Bundle)
 	h.Must(t, "systemctl mask weft-resolv.path")
-	if out := h.Must(t, "weft-plugin/weft install --docker-socket 2>&1"); !strings.Contains(out, "will not notice") {
+	lacks(t, h.Must(t, "weft-plugin/weft install --docker-socket 2>&1"), "resolv")
+	h.Must(t, "systemctl unmask weft-resolv.path; systemctl mask weft-resolv.service")
+	if out := h.Must(t, "weft install 2>&1"); !strings.Contains(out, "will not notice") {
 		t.Errorf("weft install does not warn of a unit that it cannot write: %s", out)
 	}
-	h.Must(t, "systemctl unmask weft-resolv.path")
+	h.Must(t, "systemctl unmask weft-resolv.service")
 	if out := h.Must(t, "weft install 2>&1"); !strings.Contains(out, "weft-resolv.path weft-resolv.service") {
 		t.Errorf("weft install does not name the units: %s", out)
 	}
