@@ -383,7 +383,11 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 	done := fmt.Sprintf("address %s of pool %s is reserved for %s", r, p.Prefix, o.Name)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.Taken(r.Addr) && p.At(r.Addr).Name != o.Name {
+	ownerRuns := p.Taken(r.Addr) && i.history.NameAt(p.historyKey(r.Addr)) == o.Name
+	if ownerRuns && o.MAC != "" {
+		done += "; the container gets that MAC address at its next start"
+	}
+	if p.Taken(r.Addr) && p.At(r.Addr).Name != o.Name && !ownerRuns {
 		done += fmt.Sprintf("; %s has it now: if that is another container, remove it (docker network inspect shows which it is)",
 			cmp.Or(holder, "a container"))
 	} else if !i.engineSendsNames.Load() {

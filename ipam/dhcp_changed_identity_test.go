@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -180,4 +181,13 @@ func TestLeaseStaysWhenItsAddressBecomesStatic(t *testing.T) {
 	h.orderSays(staticOrder(firstLeased, firstLeased), "is static")
 	h.startContainer("nas", firstLeased, firstLeased)
 	h.wantAtServer(firstLeased)
+}
+
+func TestReservationOfRunningContainerSaysWhenItsMACApplies(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.startContainer("nas", "", firstLeased)
+	done, err := l.Execute(t.Context(), Order{Do: "reserve", Name: "nas", Address: netip.MustParseAddr(firstLeased), MAC: macText(nasMAC)})
+	if err != nil || !strings.Contains(done, "at its next start") || strings.Contains(done, "remove it") {
+		t.Errorf("%q, %v", done, err)
+	}
 }

@@ -329,6 +329,8 @@ func (c Command) report(n network, lines ...string) error {
 			lines = append(lines, "ufw must let them ask: ufw allow in on "+datapath.BridgePrefix+"+ to any port 53")
 		}
 		run += " --dns " + n.gateway.String()
+	} else if n.options["egress_allow"] != "" {
+		run += " --dns 1.1.1.1" // Any public address will do, because weft answers in its place.
 	}
 	for _, line := range append(lines, "Start a container, and see its address:", run+" nginx", "  "+c.Sudo+"weft ps") {
 		if _, err := fmt.Fprintln(c.Runner.Out, terminal.Printable(line)); err != nil {

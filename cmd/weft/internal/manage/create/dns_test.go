@@ -30,3 +30,13 @@ func TestWithheldDNSWarnsOnlyOfNetworksWithLimitedEgress(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstContainerWithEgressAllowHasDNS(t *testing.T) {
+	var out strings.Builder
+	var c Command
+	c.Runner.Out = &out
+	n := network{name: "sandbox", options: map[string]string{"egress_allow": "pypi.org"}}
+	if err := c.report(n); err != nil || !strings.Contains(out.String(), "docker run -d --network sandbox --dns 1.1.1.1 nginx") {
+		t.Errorf("%v\n%s", err, out.String())
+	}
+}
