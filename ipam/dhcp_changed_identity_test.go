@@ -164,6 +164,19 @@ func TestLeaseWithoutRecordedIdentityIsNotInTheWay(t *testing.T) {
 	}
 }
 
+func TestLeaseOfEarlierReleaseGetsItsIdentityWhenContainerStops(t *testing.T) {
+	h := newHostByMAC(t, "")
+	h.startContainer("nas", "", firstLeased)
+	if err := h.bolt.DeletePrefix(t.Context(), grantKeys); err != nil {
+		t.Fatal(err)
+	}
+	h.restartPlugin()
+	h.reserveWithMAC()
+	h.stopContainers(firstLeased)
+	h.startContainer("nas", "", firstLeased)
+	h.wantLeasedTo(nasMAC)
+}
+
 func TestUnchangedIdentityReleasesNothing(t *testing.T) {
 	h := newHostByMAC(t, "")
 	h.startWithMAC("", nasMAC)

@@ -42,8 +42,12 @@ func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, genera
 	save := isNeeded && l.usable(now) || heldAtShutdown && l.granted()
 	send := !l.Void && (l.Conflict || generatedName || !isNeeded && !save)
 	due := !isNeeded || generatedName && l.unconfirmed // without a confirmation, the server may not be there to hear the release
+	client, clientHasGrant := l.Station, l.granted() && l.Lease.Renew != unconfirmedRenew
 	b.Unlock()
 	a := l.Lease.Address.Addr()
+	if clientHasGrant { // an earlier release may have obtained the lease, and recorded no identity
+		b.host.RecordGrant(ctx, a, client)
+	}
 	if send {
 		b.end(ctx, l)
 	}
