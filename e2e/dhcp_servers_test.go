@@ -5,14 +5,17 @@ package e2e
 import (
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
+	"github.com/weftnet/weft/ipam/report"
 )
 
 // dhcpSetup is a row of the table of servers in docs/addresses.md.
@@ -219,14 +222,15 @@ func (s *dhcpSite) awaitRenewal(t *testing.T, name string, servers []*dhcptest.S
 	for _, server := range servers {
 		awaitLeaseBeyond(t, server, p, ends.Add(rounding))
 	}
+	socket := filepath.Join(s.e.State(t), "admin.sock")
 	waittest.For(t, "weft accepts the renewal for "+name, func() error {
-		status, err := s.e.Status()
-		if err != nil {
+		var status struct{ Pools []report.Pool }
+		if err := admin.Get(t.Context(), socket, admin.PathStatus, &status); err != nil {
 			return err
 		}
 		leases := status.Pools[0].DHCP.Leases
 		for _, l := range leases {
-			if l.Address == p.IPAddress && l.Expires.After(ends) {
+			if l.Address.String() == p.IPAddress && l.Expires.After(ends) {
 				return nil
 			}
 		}

@@ -147,7 +147,7 @@ func (e *Engine) leaks(tb testing.TB) (n int, err error) {
 // countStatic returns how many addresses of a DHCP pool have no lease because they are in a static range.
 func (s Status) countStatic(x pool, addrs, routers []string) (n int) {
 	for _, text := range addrs {
-		isLeased := slices.ContainsFunc(x.DHCP.Leases, func(l LeaseStatus) bool { return l.Address == text })
+		isLeased := slices.ContainsFunc(x.DHCP.Leases, func(l struct{ Address string }) bool { return l.Address == text })
 		if !isLeased && !slices.Contains(routers, text) && s.isStatic(netip.MustParseAddr(text)) {
 			n++
 		}

@@ -54,14 +54,8 @@ type pool struct {
 	Used, UsedByAll          int
 	Server                   *struct{} // nil without an address server
 	DHCP                     *struct {
-		Leases []LeaseStatus
+		Leases []struct{ Address string }
 	}
-}
-
-// LeaseStatus is a DHCP lease in [Status].
-type LeaseStatus struct {
-	Address string
-	Expires time.Time
 }
 
 // Status requests the document of "weft status --json" from the plugin's admin socket.
