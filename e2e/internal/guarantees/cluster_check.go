@@ -87,18 +87,30 @@ func (r *clusterRunner) settleHandOver(network string) error {
 
 // checkHostsMet fails unless weft status shows all other hosts as reachable, on each host.
 func (r *clusterRunner) checkHostsMet() error {
-	type peer struct {
-		Silent  string
-		Unheard bool
-	}
+	allOthers := slices.Repeat([]peerState{reachablePeer}, len(r.hosts)-1)
 	for name, q := range r.hosts {
-		var status struct{ Cluster struct{ Peers []peer } }
-		if err := admin.Get(r.t.Context(), q.plugin.adminSocket(), admin.PathStatus, &status); err != nil {
+		peers, err := r.peersOf(q)
+		if err != nil {
 			return err
 		}
-		if !slices.Equal(status.Cluster.Peers, make([]peer, len(r.hosts)-1)) {
-			return violationf(containersReached, "%s does not reach all hosts: %+v", name, status.Cluster.Peers)
+		if !slices.Equal(peers, allOthers) {
+			return violationf(containersReached, "%s does not reach all hosts: %+v", name, peers)
 		}
 	}
 	return nil
+}
+
+// peerState has the fields of weft status that mark another host as unreachable.
+type peerState struct {
+	Silent  string
+	Unheard bool
+}
+
+var reachablePeer = peerState{}
+
+// peersOf returns the other hosts that weft status shows on a host.
+func (r *clusterRunner) peersOf(q *quickEngine) ([]peerState, error) {
+	var status struct{ Cluster struct{ Peers []peerState } }
+	err := admin.Get(r.t.Context(), q.plugin.adminSocket(), admin.PathStatus, &status)
+	return status.Cluster.Peers, err
 }

@@ -3,9 +3,12 @@
 package guarantees
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // clusterRunner plays a history of a cluster.
@@ -35,11 +38,24 @@ func newClusterRunner(j *judge) *clusterRunner {
 		r.hosts[name] = q
 		r.configure(name)
 		if i > 0 {
-			q.plugin.settings = []string{r.tokenOf(clusterHosts[i-1])}
-			q.setPlugin()
+			r.join(q, r.tokenOf(clusterHosts[i-1]))
 		}
 	}
 	return r
+}
+
+// join does what weft cluster join does: it sets the token, and waits until another host answers. A host that has met
+// nobody cannot be found once the token's host is off.
+func (r *clusterRunner) join(q *quickEngine, token string) {
+	q.plugin.settings = []string{token}
+	q.setPlugin()
+	waittest.For(r.t, "another host answers after the join", func() error {
+		peers, err := r.peersOf(q)
+		if err == nil && !slices.Contains(peers, reachablePeer) {
+			return fmt.Errorf("no peer is reachable: %+v", peers)
+		}
+		return err
+	})
 }
 
 // tokenOf returns the setting JOIN with which another host joins this one.
