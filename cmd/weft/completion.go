@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/internal/listing"
-	"github.com/weftnet/weft/internal/optionplace"
+	"github.com/weftnet/weft/internal/optionspec"
 )
 
 // quickTimeout limits how long quickInventory waits for Docker.
@@ -85,7 +85,7 @@ func (p program) complete(ctx context.Context, argument, typed string) (values [
 			if strings.Contains(typed, "=") {
 				return nil, cobra.ShellCompDirectiveDefault
 			}
-			for _, key := range optionplace.Plugin.Names() { // The shell completes `sudo weft set` as a user who may not query Docker.
+			for _, key := range optionspec.Plugin.Names() { // The shell completes `sudo weft set` as a user who may not query Docker.
 				values = append(values, key+"=")
 			}
 			directive |= cobra.ShellCompDirectiveNoSpace

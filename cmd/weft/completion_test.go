@@ -11,7 +11,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/internal/engine"
-	"github.com/weftnet/weft/internal/optionplace"
+	"github.com/weftnet/weft/internal/optionspec"
 )
 
 // completionOf returns what the shell gets for a line: the values, and cobra's directive. That is :0 for files, :16 for
@@ -85,7 +85,7 @@ func TestCompletionHasAllSettingsOfPlugin(t *testing.T) {
 	var plugin engine.Managed
 	plugin.Config = config
 	all, _, err := settings.Read(&plugin)
-	if names := optionplace.Plugin.Names(); err != nil || !slices.Equal(all.Names(), names) {
-		t.Errorf("internal/optionplace has %q, and plugin.json has %q (%v)", names, all.Names(), err)
+	if names := optionspec.Plugin.Names(); err != nil || !slices.Equal(all.Names(), names) {
+		t.Errorf("internal/optionspec has %q, and plugin.json has %q (%v)", names, all.Names(), err)
 	}
 }

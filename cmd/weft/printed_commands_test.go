@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/weftnet/weft/internal/optionplace"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/remedy"
 )
@@ -255,7 +255,7 @@ func (l commandLine) parse(args []string, forUser bool) error {
 	}
 	for _, word := range words {
 		if strings.Contains(c.Use, "KEY=VALUE") && strings.Contains(word, "=") {
-			err = errors.Join(err, checkName(optionplace.Plugin, "the setting", word))
+			err = errors.Join(err, checkName(optionspec.Plugin, "the setting", word))
 		}
 	}
 	return errors.Join(err, c.ValidateArgs(words))
@@ -266,9 +266,9 @@ func checkFlag(f *pflag.Flag, value string) error {
 	case f.Hidden:
 		return fmt.Errorf("--%s exists only to be refused", f.Name)
 	case f.Name == "opt":
-		return checkName(optionplace.Network, "-o", value)
+		return checkName(optionspec.Network, "-o", value)
 	case f.Name == "ipam-opt":
-		return checkName(optionplace.IPAM, "--ipam-opt", value)
+		return checkName(optionspec.IPAM, "--ipam-opt", value)
 	case placeholder.MatchString(value):
 		return nil
 	}
@@ -276,11 +276,11 @@ func checkFlag(f *pflag.Flag, value string) error {
 }
 
 // checkName checks the key of KEY=VALUE.
-func checkName(place optionplace.Place, what, option string) error {
+func checkName(place optionspec.Place, what, option string) error {
 	key, _, _ := strings.Cut(option, "=")
 	isPlaceholder := slices.Contains([]string{"KEY", "NAME", "OPTION"}, key) || strings.Contains(key, filledIn)
 	if key != "" && !isPlaceholder && place.Find(key) != key {
-		return fmt.Errorf("%s %s is not in docs/options.md and internal/optionplace", what, key)
+		return fmt.Errorf("%s %s is not in docs/options.md and internal/optionspec", what, key)
 	}
 	return nil
 }

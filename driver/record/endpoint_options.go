@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/ipamapi"
-	"github.com/weftnet/weft/internal/optionplace"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -27,31 +27,24 @@ var endpointKeys = []string{
 }
 
 // dhcpOptionNames are the endpoint options for the DHCP server. The IPAM parses their values.
-var dhcpOptionNames = []string{"client_id", "hostname", "register_dns", "vendor_class"}
+var dhcpOptionNames = optionspec.EndpointDHCPNames()
 
-// endpointOption is one name that users may write after --driver-opt.
-type endpointOption struct {
-	// modes lists the network modes that support the option; nil means all.
-	modes []string
-	// set parses the value. The engine's command line writes names and values in lower case.
-	set func(*EndpointOptions, string) error
-}
-
-// endpointOptions has the endpoint options that the driver parses itself, by name.
-var endpointOptions = map[string]endpointOption{
-	"affinity":          {overlayOnly, setAffinity},
-	"group":             {switched, setParsed(func(o *EndpointOptions) *[]string { return &o.Groups }, policy.ParseGroups)},
-	"ip":                {overlayOnly, setOwnAddress},
-	"vip":               {overlayOnly, setSharedAddress},
-	"rate_in":           {switched, endpointRateOption(setRateIn)},
-	"rate_out":          {switched, endpointRateOption(setRateOut)},
-	"burst":             {switched, endpointRateOption(setBurst)},
-	"dscp":              {switched, endpointRateOption(setDSCP)},
-	"priority":          {switched, endpointRateOption(setPriority)},
-	"allowed_addresses": {switched, setAllowed},
-	"antispoof":         {switched, setEndpointAntispoof},
-	"vlan":              {bridgeOnly, func(o *EndpointOptions, v string) error { return setVLAN(&o.VLAN, v) }},
-	"mac":               {nil, setParsed(func(o *EndpointOptions) *datapath.MAC { return &o.MAC }, ParseMAC)},
+// endpointParsers has the parser for the value of each of optionspec.EndpointOptions. The engine's command line writes
+// names and values in lower case.
+var endpointParsers = map[string]func(*EndpointOptions, string) error{
+	"affinity":          setAffinity,
+	"group":             setParsed(func(o *EndpointOptions) *[]string { return &o.Groups }, policy.ParseGroups),
+	"ip":                setOwnAddress,
+	"vip":               setSharedAddress,
+	"rate_in":           endpointRateOption(setRateIn),
+	"rate_out":          endpointRateOption(setRateOut),
+	"burst":             endpointRateOption(setBurst),
+	"dscp":              endpointRateOption(setDSCP),
+	"priority":          endpointRateOption(setPriority),
+	"allowed_addresses": setAllowed,
+	"antispoof":         setEndpointAntispoof,
+	"vlan":              func(o *EndpointOptions, v string) error { return setVLAN(&o.VLAN, v) },
+	"mac":               setParsed(func(o *EndpointOptions) *datapath.MAC { return &o.MAC }, ParseMAC),
 }
 
 // EndpointOptions are a user's --driver-opt for one endpoint.
@@ -84,16 +77,16 @@ func ParseEndpointOptions(mode string, raw map[string]any) (o EndpointOptions, e
 			}
 			continue
 		}
-		if known, ok := endpointOptions[key]; ok {
-			if known.modes != nil && !slices.Contains(known.modes, mode) {
-				if optionHints[key] != "" {
-					return o, fmt.Errorf("endpoint option %s %s", key, optionHints[key])
+		if known, ok := optionspec.FindEndpointOption(key); ok {
+			if !known.Modes.Has(mode) {
+				if known.InOtherModes != "" {
+					return o, fmt.Errorf("endpoint option %s %s", key, known.InOtherModes)
 				}
 				return o, fmt.Errorf("endpoint option %s belongs to mode %s, not to mode %s; remove it, or create the network with -o mode=%s",
-					key, strings.Join(known.modes, ", "), mode, known.modes[0])
+					key, strings.Join(known.Modes, ", "), mode, known.Modes[0])
 			}
 			value := strings.TrimSpace(fmt.Sprint(raw[key]))
-			if err := known.set(&o, value); err != nil {
+			if err := endpointParsers[key](&o, value); err != nil {
 				return o, fmt.Errorf("endpoint option %s=%s: %w", key, Clip(value), explained(value, err))
 			}
 			continue
@@ -133,13 +126,13 @@ func ParseEndpointOptions(mode string, raw map[string]any) (o EndpointOptions, e
 }
 
 func unknownEndpointOption(mode, key, value string) error {
-	if advice := optionplace.Endpoint.Misplaced(key, value); advice != "" {
+	if advice := optionspec.Endpoint.Misplaced(key, value); advice != "" {
 		return fmt.Errorf("endpoint option %s %s", key, advice)
 	}
 	own := []string{}
-	for name, o := range endpointOptions {
-		if o.modes == nil || slices.Contains(o.modes, mode) {
-			own = append(own, name)
+	for _, o := range optionspec.EndpointOptions {
+		if o.Modes.Has(mode) {
+			own = append(own, o.Name)
 		}
 	}
 	slices.Sort(own)

@@ -2,7 +2,7 @@ package record
 
 // OptionNames returns all names of network options.
 func OptionNames() (list []string) {
-	for name := range options {
+	for name := range networkParsers {
 		list = append(list, name)
 	}
 	return list

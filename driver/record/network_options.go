@@ -1,7 +1,6 @@
 package record
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -13,6 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/store"
 )
@@ -165,11 +165,11 @@ func (o Options) Host(f Family) netip.Addr {
 
 // These are the values of -o mode=.
 const (
-	ModeBridge  = "bridge"
-	ModeMacvlan = "macvlan"
-	ModeIPvlan  = "ipvlan"
-	ModeOverlay = "overlay"
-	ModeRouted  = "routed"
+	ModeBridge  = optionspec.ModeBridge
+	ModeMacvlan = optionspec.ModeMacvlan
+	ModeIPvlan  = optionspec.ModeIPvlan
+	ModeOverlay = optionspec.ModeOverlay
+	ModeRouted  = optionspec.ModeRouted
 )
 
 // These are the names of the options that other code refers to.
@@ -190,127 +190,12 @@ const (
 	OptionBridgeName = "com.docker.network.bridge.name"
 )
 
-// option is one name that users may write after -o.
-type option struct {
-	// modes has the modes that support the option; nil means all.
-	modes []string
-	// set parses the value. It is nil for options that only the engine reads.
-	set func(*settings, string) error
-}
-
 // settings holds the options during parsing.
 type settings struct {
 	Options
 	internal   bool
 	dnsGiven   bool
 	masquerade string // the masquerade option: "true", "false", or "" if unset, because its default depends on another option
-}
-
-var (
-	bridgeOnly  = []string{ModeBridge}
-	macvlanOnly = []string{ModeMacvlan}
-	ipvlanOnly  = []string{ModeIPvlan}
-	parentOnly  = []string{ModeMacvlan, ModeIPvlan}
-	overlayOnly = []string{ModeOverlay}
-	routedOnly  = []string{ModeRouted}
-	// switched lists the modes in which the host has a link to each container. oneLink lists those in which the
-	// containers also share an Ethernet segment.
-	switched = []string{ModeBridge, ModeOverlay, ModeRouted}
-	oneLink  = []string{ModeBridge, ModeOverlay}
-)
-
-// options has all option names, in the built-in drivers' spelling if they have the option.
-var options = map[string]option{
-	OptionMode:                     {set: func(*settings, string) error { return nil }},
-	"mtu":                          {set: setMTU},
-	plugin.OptionMTU:               {set: setMTU},
-	"egress":                       {set: setEgress},
-	"routes":                       {set: setParsed(func(s *settings) *[]Route { return &s.Routes }, parseRoutes)},
-	plugin.OptionInternal:          {set: setBool(func(s *settings) *bool { return &s.internal })},
-	plugin.OptionEnableIPv4:        {}, // the enabled IP families follow from the subnets
-	plugin.OptionEnableIPv6:        {},
-	plugin.OptionAdvertiseCount:    {},
-	plugin.OptionAdvertiseInterval: {},
-	plugin.OptionIfacePrefix: {set: func(s *settings, v string) error {
-		s.Prefix = v
-		return checkLinkName(v, 13) // the engine appends up to two digits to the interface prefix
-	}},
-
-	"bridge": {bridgeOnly, setBridge},
-	"vlan":   {bridgeOnly, func(s *settings, v string) error { return setVLAN(&s.VLAN, v) }},
-	"trunks": {bridgeOnly, func(s *settings, v string) (err error) { s.Trunks, err = parseVLANs(v, 4094); return err }},
-	OptionBridgeName: {bridgeOnly, func(s *settings, v string) error {
-		s.BridgeName = v
-		return checkLinkName(v, 15)
-	}},
-	plugin.OptionICC:         {bridgeOnly, setBool(func(s *settings) *bool { return &s.ICC })},
-	plugin.OptionMasquerade:  {bridgeOnly, setMasquerade},
-	plugin.OptionHostBinding: {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.HostBinding }, IPv4)},
-	plugin.OptionInhibitIPv4: {bridgeOnly, setBool(func(s *settings) *bool { return &s.InhibitIPv4 })},
-	plugin.OptionGateway4:    {bridgeOnly, setGateway(func(s *settings) *GatewayMode { return &s.Gateway4 })},
-	plugin.OptionGateway6:    {bridgeOnly, setGateway(func(s *settings) *GatewayMode { return &s.Gateway6 })},
-	plugin.OptionTrusted:     {bridgeOnly, setTrusted},
-	"com.docker.network.bridge.default_bridge": {bridgeOnly, func(_ *settings, v string) error {
-		is, err := parseBool(v)
-		if is {
-			err = errors.New("the engine has one of its own, the network `bridge`; leave it out")
-		}
-		return err
-	}},
-	"parent":       {parentOnly, setParent},
-	"macvlan_mode": {macvlanOnly, setChoice(func(s *settings) *string { return &s.SubMode }, "bridge", "private", "vepa", "passthru")},
-	"ipvlan_mode":  {ipvlanOnly, setChoice(func(s *settings) *string { return &s.SubMode }, "l2", "l3", "l3s")},
-	"ipvlan_flag":  {ipvlanOnly, setChoice(func(s *settings) *string { return &s.SubFlag }, "bridge", "private", "vepa")},
-	"host_access":  {parentOnly, setBool(func(s *settings) *bool { return &s.HostAccess })},
-	"host_address": {parentOnly, setHostAddrs},
-	OptionVNI:      {overlayOnly, setVNI},
-	"com.docker.network.driver.overlay.vxlanid_list": {overlayOnly, setVNI},
-	"port":           {overlayOnly, setTunnelPort},
-	"egress_allow":   {oneLink, setParsed(func(s *settings) *allowlist.List { return &s.EgressAllow }, allowlist.Parse)},
-	"publish":        {overlayOnly, setChoice(func(s *settings) *Publish { return &s.Publish }, PublishHost, PublishAll)},
-	OptionEncrypted:  {overlayOnly, setEncrypted},
-	"dns":            {oneLink, setDNS},
-	"names":          {oneLink, setNames},
-	OptionIPv6Subnet: {nil, setIPv6Subnet}, // all modes parse ipv6_subnet, so that the driver can suggest an alternative
-	OptionJoin:       {overlayOnly, func(s *settings, v string) error { s.Join = v; return nil }},
-	"probe": {nil, func(s *settings, v string) error {
-		on, err := parseBool(v)
-		s.NoProbe = !on
-		return err
-	}},
-	OptionFollowRouter: {parentOnly, func(s *settings, v string) error {
-		on, err := parseBool(v)
-		s.FollowRouter = &on
-		return err
-	}},
-	// All modes parse the policy options, so that a mode without policies can return a specific error.
-	"policy":        {nil, setParsed(func(s *settings) *bool { return &s.Policy.Closed }, policy.ParseDefault)},
-	"allow":         {nil, setParsed(func(s *settings) *[]policy.Rule { return &s.Policy.Allow }, policy.ParseRules)},
-	"deny":          {nil, setParsed(func(s *settings) *[]policy.Rule { return &s.Policy.Deny }, policy.ParseRules)},
-	"egress_policy": {nil, setParsed(func(s *settings) *policy.Egress { return &s.Policy.Egress }, policy.ParseEgress)},
-	"group":         {nil, setParsed(func(s *settings) *[]string { return &s.Groups }, policy.ParseGroups)},
-	"rate_in":       {switched, networkRateOption(setRateIn)},
-	"rate_out":      {switched, networkRateOption(setRateOut)},
-	"burst":         {switched, networkRateOption(setBurst)},
-	"dscp":          {switched, networkRateOption(setDSCP)},
-	"priority":      {switched, networkRateOption(setPriority)},
-	"antispoof": {switched, func(s *settings, v string) error {
-		on, err := parseBool(v)
-		s.NoAntispoof = !on
-		return err
-	}},
-	"route_table":         {routedOnly, setRouteTable},
-	"route_when":          {routedOnly, setChoice(func(s *settings) *RouteWhen { return &s.RouteWhen }, RouteRunning, RouteHealthy)},
-	"discovery":           {bridgeOnly, setDiscovery},
-	"discovery_lan":       {bridgeOnly, setDiscoveryLAN},
-	"discovery_types":     {bridgeOnly, setDiscoveryTypes},
-	"fastpath":            {bridgeOnly, setBool(func(s *settings) *bool { return &s.FastPath })},
-	OptionHostFirewall:    {nil, setBool(func(s *settings) *bool { return &s.HostFirewall })},
-	"reply":               {bridgeOnly, setChoice(func(s *settings) *Reply { return &s.Reply }, ReplySame)},
-	plugin.OptionHostIPv4: {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.Host4 }, IPv4)},
-	plugin.OptionHostIPv6: {bridgeOnly, setAddr(func(s *settings) *netip.Addr { return &s.Host6 }, IPv6)},
-
-	OptionMasqueradeBridges: {bridgeOnly, setMasqueradeBridges},
 }
 
 // ParseNetworkOptions parses the Options of CreateNetwork and GwAllocCheck into a Network without
@@ -350,7 +235,7 @@ func ParseNetworkOptions(raw map[string]any, modes []string, mode string) (Netwo
 	}
 	// Masquerading is off by default on an existing bridge or a parent, where the network is usually part of a LAN that
 	// routes its addresses.
-	s.Masquerade = s.Bridge == "" && !slices.Contains(parentOnly, n.Mode)
+	s.Masquerade = s.Bridge == "" && !optionspec.OnParent.Has(n.Mode)
 	if s.masquerade != "" {
 		s.Masquerade = s.masquerade == "true"
 	}
@@ -365,14 +250,15 @@ func ParseNetworkOptions(raw map[string]any, modes []string, mode string) (Netwo
 
 // apply parses one option into s. The argument typed is set if the user chose the mode explicitly.
 func (s *settings) apply(mode, key, value string, typed bool) error {
-	o, ok := options[key]
-	if !ok || o.modes != nil && !slices.Contains(o.modes, mode) {
+	o, known := optionspec.FindNetworkOption(key)
+	if !known || !o.Modes.Has(mode) {
 		return unknownOption(mode, key, value, typed)
 	}
-	if o.set == nil {
+	parse := networkParsers[key]
+	if parse == nil {
 		return nil
 	}
-	if err := o.set(s, value); err != nil {
+	if err := parse(s, value); err != nil {
 		return fmt.Errorf("option %s: %w", key, explained(value, err))
 	}
 	return nil

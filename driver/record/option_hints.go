@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/input"
-	"github.com/weftnet/weft/internal/optionplace"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -20,26 +20,18 @@ var optionHints = map[string]string{
 	"ipv6":        "is a flag; use --ipv6 (Compose: enable_ipv6: true)",
 	"enable_ipv6": "is a flag; use --ipv6 (Compose: enable_ipv6: true)",
 	"attachable":  "is a flag; use --attachable (Compose: attachable: true)",
-	"reply":       "is for bridge networks of weft's, where clients' packets pass this host; remove it, or use -o mode=bridge",
 	"masquerade":  "is ambiguous; use " + plugin.OptionMasquerade + " for outgoing traffic, or masquerade_bridges for published ports",
-	"encrypted":   "is for networks that span hosts; add -o mode=overlay, or remove it",
-	"rate_in":     noRatesHint,
-	"rate_out":    noRatesHint,
-	"burst":       noRatesHint,
-	"dscp":        noRatesHint,
-	"priority":    noRatesHint,
 }
-
-// noRatesHint explains why macvlan and ipvlan have no rate limits.
-const noRatesHint = "needs mode bridge or overlay: with macvlan and ipvlan, only the container itself could limit or mark its packets; " +
-	"remove it, or use -o bridge= with a bridge on the LAN"
 
 // lanHint begins the error for those who write the command's flag --lan as an option or a mode.
 const lanHint = "use `weft network create NAME --lan`, and in Compose `external: true`"
 
-// misplaced returns advice on where a key that is not a network option belongs, or "" if the key is unknown.
-func misplaced(key, value string) string {
+// misplaced returns advice on where a key belongs that networks of a mode do not have, or "" if there is none.
+func misplaced(mode, key, value string) string {
 	name := strings.ReplaceAll(strings.ToLower(key), "-", "_")
+	if o, _ := optionspec.FindNetworkOption(name); o.InOtherModes != "" && !o.Modes.Has(mode) {
+		return fmt.Sprintf("option %s %s", Clip(key), o.InOtherModes)
+	}
 	switch where := optionHints[name]; {
 	case name == "ip_range" && input.IsRange(value):
 		return fmt.Sprintf("option %s is not for the driver; use --ipam-driver weft:latest --ipam-opt range=%s", Clip(key), Clip(value))
@@ -48,7 +40,7 @@ func misplaced(key, value string) string {
 	case where != "":
 		return fmt.Sprintf("option %s %s", Clip(key), where)
 	}
-	if advice := optionplace.Network.Misplaced(key, value); advice != "" {
+	if advice := optionspec.Network.Misplaced(key, value); advice != "" {
 		return fmt.Sprintf("option %s %s", key, advice)
 	}
 	return ""
@@ -57,25 +49,25 @@ func misplaced(key, value string) string {
 // unknownOption returns the error for an option that the mode does not have. The argument typed is set if the user
 // chose the mode explicitly.
 func unknownOption(mode, key, value string, typed bool) error {
-	if text := misplaced(key, value); text != "" {
+	if text := misplaced(mode, key, value); text != "" {
 		return fmt.Errorf("%s", text)
 	}
 	var valid []string
-	for name, o := range options {
-		if o.set != nil && name != OptionJoin && (o.modes == nil || slices.Contains(o.modes, mode)) {
-			valid = append(valid, name)
+	for _, o := range optionspec.NetworkOptions {
+		if networkParsers[o.Name] != nil && !o.Hidden && o.Modes.Has(mode) {
+			valid = append(valid, o.Name)
 		}
 	}
 	slices.Sort(valid)
 	near := plugin.Nearest(key, valid)
-	if o, known := options[key]; known && key != OptionJoin {
-		switch other := strings.Join(o.modes, ", "); {
+	if o, known := optionspec.FindNetworkOption(key); known && !o.Hidden {
+		switch other := strings.Join(o.Modes, ", "); {
 		case !typed:
-			return fmt.Errorf("option %s belongs to mode %s; add -o mode=%s", key, other, o.modes[0])
+			return fmt.Errorf("option %s belongs to mode %s; add -o mode=%s", key, other, o.Modes[0])
 		case near != "":
-			return fmt.Errorf("option %s belongs to mode %s, not to mode %s; did you mean %q? else use -o mode=%s", key, other, mode, near, o.modes[0])
+			return fmt.Errorf("option %s belongs to mode %s, not to mode %s; did you mean %q? else use -o mode=%s", key, other, mode, near, o.Modes[0])
 		default:
-			return fmt.Errorf("option %s belongs to mode %s, not to mode %s; remove it, or use -o mode=%s", key, other, mode, o.modes[0])
+			return fmt.Errorf("option %s belongs to mode %s, not to mode %s; remove it, or use -o mode=%s", key, other, mode, o.Modes[0])
 		}
 	}
 	if near != "" {

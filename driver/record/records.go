@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/optionspec"
 )
 
 // Network is the record of one network: its desired state in parsed form.
@@ -226,7 +227,7 @@ func (e Endpoint) Addr(f Family) netip.Addr {
 }
 
 // Switched reports whether the host has a link to each container, and so can see what it sends.
-func (n Network) Switched() bool { return slices.Contains(switched, n.Mode) }
+func (n Network) Switched() bool { return optionspec.Switched.Has(n.Mode) }
 
 // FirstMTU returns the MTU with which the network was created.
 func (n Network) FirstMTU() int { return cmp.Or(n.TunnelMTU, n.MTU) }

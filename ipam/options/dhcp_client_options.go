@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/ipam/book"
 )
 
@@ -40,42 +41,68 @@ const (
 	maxOptionBytes = 128 // the maximum length of a client identifier or vendor class
 )
 
-// dhcpKeys are the options for a DHCP server. The first one exists only per network.
-var dhcpKeys = []string{"dhcp_timeout", "client_id", "hostname", "register_dns", "vendor_class"}
+// dhcpParsers has the parser for the value of each of optionspec.DHCPOptions. all means that the option applies to all
+// containers of a network.
+var dhcpParsers = map[string]func(t *DHCPOptions, value string, all bool) error{
+	"dhcp_timeout": (*DHCPOptions).setTimeout,
+	"client_id":    (*DHCPOptions).setClientID,
+	"hostname":     (*DHCPOptions).setHostname,
+	"register_dns": (*DHCPOptions).setRegisterDNS,
+	"vendor_class": (*DHCPOptions).setVendorClass,
+}
 
-// set parses one option. all means that it applies to all containers of a network.
+func isDHCPOption(name string) bool {
+	_, known := optionspec.FindDHCPOption(name)
+	return known
+}
+
+// set parses one option. all is as in dhcpParsers.
 func (t *DHCPOptions) set(key, value string, all bool) error {
-	switch key {
-	case "client_id":
-		t.clientID = value
-		if all && !slices.Contains([]string{byDUID, byMAC, byName}, value) {
-			return fmt.Errorf("all containers of the network would have one client identifier; "+
-				"choose duid, mac or name, or write client_id.CONTAINER=%s", Clip(value))
-		}
-		_, err := clientID(value)
-		return err
-	case "vendor_class":
-		t.vendor = value
-		return checkVendor(value)
-	case "hostname":
-		t.hostname = value
-		if all && value != byName && value != noName {
-			return fmt.Errorf("all containers of the network would have one name; choose name or none, or write hostname.CONTAINER=%s", Clip(value))
-		}
-		return checkHostname(value)
-	case "register_dns":
-		t.register = value
-		if value != "true" && value != "false" {
-			return errors.New("choose true or false")
-		}
-		return nil
+	parse := dhcpParsers[key]
+	if parse == nil {
+		return errors.New("not a DHCP option; remove it")
 	}
+	return parse(t, value, all)
+}
+
+func (t *DHCPOptions) setTimeout(value string, _ bool) error {
 	d, err := time.ParseDuration(value)
 	if err != nil || d < minTimeout || d > maxTimeout {
 		return fmt.Errorf("choose %s to %s, with the unit", minTimeout, maxTimeout)
 	}
 	t.timeout = d
 	return nil
+}
+
+func (t *DHCPOptions) setClientID(value string, all bool) error {
+	t.clientID = value
+	if all && !slices.Contains([]string{byDUID, byMAC, byName}, value) {
+		return fmt.Errorf("all containers of the network would have one client identifier; "+
+			"choose duid, mac or name, or write client_id.CONTAINER=%s", Clip(value))
+	}
+	_, err := clientID(value)
+	return err
+}
+
+func (t *DHCPOptions) setHostname(value string, all bool) error {
+	t.hostname = value
+	if all && value != byName && value != noName {
+		return fmt.Errorf("all containers of the network would have one name; choose name or none, or write hostname.CONTAINER=%s", Clip(value))
+	}
+	return checkHostname(value)
+}
+
+func (t *DHCPOptions) setRegisterDNS(value string, _ bool) error {
+	t.register = value
+	if value != "true" && value != "false" {
+		return errors.New("choose true or false")
+	}
+	return nil
+}
+
+func (t *DHCPOptions) setVendorClass(value string, _ bool) error {
+	t.vendor = value
+	return checkVendor(value)
 }
 
 // clientID parses a client identifier: hex (0x0102, 01:02) or text.
@@ -164,12 +191,13 @@ func (t DHCPOptions) Hostname(name string) string {
 // setDHCPOption parses an option for a DHCP server, and reports whether key is one.
 func (o *Pool) setDHCPOption(key, value string) (bool, error) {
 	key, name, one := strings.Cut(key, ".")
-	if !slices.Contains(dhcpKeys, key) {
+	declared, known := optionspec.FindDHCPOption(key)
+	if !known {
 		return false, nil
 	}
 	if one {
-		if key == "dhcp_timeout" {
-			return true, errors.New("applies to the whole network; write dhcp_timeout=TIME")
+		if declared.Scope == optionspec.WholeNetwork {
+			return true, fmt.Errorf("applies to the whole network; write %s=%s", key, Clip(value))
 		}
 		if err := book.CheckName(name); err != nil {
 			return true, err
@@ -190,7 +218,7 @@ func (o *Pool) needsDHCP() error {
 		return nil
 	}
 	for _, k := range slices.Sorted(maps.Keys(o.Raw)) {
-		if word, _, _ := strings.Cut(k, "."); slices.Contains(dhcpKeys, word) || k == Fallback {
+		if word, _, _ := strings.Cut(k, "."); isDHCPOption(word) || k == Fallback {
 			return fmt.Errorf("ipam option %s: needs a DHCP server; add dhcp=INTERFACE, or leave it out", Clip(k))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -26,7 +27,7 @@ func Misreads(typed map[string]string, host string) (list []error) {
 // EndpointMisreads is like Misreads, for the options of an endpoint. Such options are never refused, because the engine
 // sends them alike for a new container and for one that starts again.
 func EndpointMisreads(typed map[string]string) (list []error) {
-	for _, key := range dhcpKeys {
+	for _, key := range optionspec.EndpointDHCPNames() {
 		if err := misreadClientOption(key, respellEndpointOption(key, typed[key])); err != nil {
 			list = append(list, fmt.Errorf("endpoint option %s: %w", key, err))
 		}

@@ -13,7 +13,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/internal/input"
-	"github.com/weftnet/weft/internal/optionplace"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/space"
@@ -111,14 +111,11 @@ func Parse(all map[string]string, prefix netip.Prefix) (Pool, error) {
 // names that; otherwise it is err.
 func withCause(value string, err error) error { return cmp.Or(input.Typography(value), err) }
 
-// keys lists the option keys, except those that contain a name of the user's choice.
-var keys = append([]string{"space", First, Tenant, Ranges, "dhcp", "server", "quarantine", "keep", Fallback}, dhcpKeys...)
-
 func unknownOption(key, value string) error {
-	if advice := optionplace.IPAM.Misplaced(key, value); advice != "" {
+	if advice := optionspec.IPAM.Misplaced(key, value); advice != "" {
 		return fmt.Errorf("ipam option %s %s", key, advice)
 	}
-	words := slices.Clone(keys)
+	words := optionspec.IPAMNames()
 	valid := append(slices.Clone(words), Reserve+"NAME")
 	word, _, _ := strings.Cut(key, ".")
 	near := plugin.Nearest(word, append(words, "reserve"))

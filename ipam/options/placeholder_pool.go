@@ -3,7 +3,6 @@ package options
 import (
 	"maps"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/docker/go-plugins-helpers/ipam"
@@ -20,6 +19,6 @@ func dropServersForPlaceholders(req ipam.RequestPoolRequest) {
 	}
 	maps.DeleteFunc(req.Options, func(key, _ string) bool {
 		word, _, _ := strings.Cut(key, ".")
-		return key == "dhcp" || key == Fallback || word == "server" || slices.Contains(dhcpKeys, word)
+		return key == "dhcp" || key == Fallback || word == "server" || isDHCPOption(word)
 	})
 }

@@ -26,7 +26,7 @@ func respell(key, value string) string {
 		return respellFallback(value)
 	case word == "reserve":
 		return respellReservation(value)
-	case slices.Contains(dhcpKeys, word):
+	case isDHCPOption(word):
 		return respellClientOption(word, value, !forOne)
 	case slices.Contains([]string{"space", Tenant, "server", "server.prefix", "server.spare"}, key):
 		return strings.TrimSpace(value)

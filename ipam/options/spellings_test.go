@@ -10,6 +10,7 @@ import (
 	"github.com/docker/go-plugins-helpers/ipam"
 
 	"github.com/weftnet/weft/internal/input/inputtest"
+	"github.com/weftnet/weft/internal/optionspec"
 )
 
 func parseTyped(typed map[string]string) (Request, error) {
@@ -36,7 +37,7 @@ func TestEveryIPAMOptionAcceptsAlternativeSpellings(t *testing.T) {
 		"register_dns": {"true", inputtest.Bool, "dhcp"}, "vendor_class": {"weft", inputtest.Plain, "dhcp"},
 		"reserve.db": {"10.0.0.20,02:42:c0:a8:01:14", inputtest.List, ""},
 	}
-	for _, key := range keys {
+	for _, key := range optionspec.IPAMNames() {
 		if _, ok := samples[key]; !ok {
 			t.Errorf("option %s has no sample", key)
 		}
@@ -63,7 +64,7 @@ func TestEveryIPAMOptionAcceptsAlternativeSpellings(t *testing.T) {
 			if err != nil || !reflect.DeepEqual(got, want) && (!text || len(Misreads(typed, "h1")) == 0) {
 				t.Errorf("%s=%q: got %+v, %v, want %+v", key, spelling, got, err, want)
 			}
-			if !slices.Contains(dhcpKeys, key) {
+			if !isDHCPOption(key) {
 				continue
 			}
 			endpoint := map[string]string{key: spelling}

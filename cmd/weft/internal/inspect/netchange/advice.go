@@ -10,6 +10,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -86,15 +87,12 @@ func CanUpdate(n engine.Network, own status.Network, flag string) bool {
 	if !replaceable(n) || own.ID == "" || own.Warning != "" || len(own.Misreads) > 0 {
 		return false
 	}
-	key, _, _ := strings.Cut(strings.TrimPrefix(flag, "-o "), "=")
-	fixed := slices.Concat(PolicyOptions, PlaceOptions, []string{plugin.OptionEnableIPv6})
-	switch own.Mode {
-	case record.ModeOverlay:
-		fixed = slices.Concat(fixed, SharedOptions, []string{IPv6})
-	case record.ModeRouted:
-		fixed = append(fixed, IPv6)
+	if flag == IPv6 {
+		return own.Mode != record.ModeOverlay && own.Mode != record.ModeRouted
 	}
-	return !slices.Contains(fixed, key)
+	key, _, _ := strings.Cut(strings.TrimPrefix(flag, "-o "), "=")
+	o, known := optionspec.FindNetworkOption(key)
+	return !known || o.Update == optionspec.Updatable && !o.SharedIn(own.Mode)
 }
 
 func canMigrate(n engine.Network, flag string) bool {

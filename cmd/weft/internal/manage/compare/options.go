@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -18,9 +19,6 @@ var optionDefaults = map[string]string{
 	plugin.OptionInhibitIPv4: "false", plugin.OptionGateway4: "nat", plugin.OptionGateway6: "nat", "macvlan_mode": "bridge",
 	"ipvlan_mode": "l2", "ipvlan_flag": "bridge",
 }
-
-// restrictingOptions are those of weft's options that close something, and that Docker's drivers ignore.
-var restrictingOptions = []string{"policy", "deny", "egress_policy", "egress_allow", "host_firewall"}
 
 // comparedOptions are the options that decide which traffic passes, and how.
 var comparedOptions = []string{
@@ -49,9 +47,9 @@ func settingChanges(name string, old, now Network) (list []Change) {
 		}
 		list = append(list, c)
 	}
-	for _, option := range restrictingOptions {
-		if now.BuiltIn() && old.Options[option] != "" {
-			add(true, "loses %s=%s", option, old.Options[option])
+	for _, o := range optionspec.NetworkOptions {
+		if o.Restricts && now.BuiltIn() && old.Options[o.Name] != "" {
+			add(true, "loses %s=%s", o.Name, old.Options[o.Name])
 		}
 	}
 	if now.BuiltIn() && old.allowLimitsEgress() {

@@ -8,13 +8,13 @@ import (
 	"strconv"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/handover"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/slaac"
 )
@@ -25,11 +25,7 @@ type Changes struct {
 	IPv6    *bool             `json:",omitempty"`
 }
 
-var (
-	mtuOptions = []string{"mtu", plugin.OptionMTU}
-	// portOptions can close published ports on purpose.
-	portOptions = []string{"egress", "group", plugin.OptionHostBinding, plugin.OptionGateway4, plugin.OptionGateway6, plugin.OptionInhibitIPv4}
-)
+var mtuOptions = []string{"mtu", plugin.OptionMTU}
 
 // IsZero reports whether the user has typed no change.
 func (c Changes) IsZero() bool { return len(c.Options) == 0 && c.IPv6 == nil }
@@ -38,6 +34,11 @@ func (c Changes) keys() []string { return slices.Sorted(maps.Keys(c.Options)) }
 
 func (c Changes) hasAny(options ...string) bool {
 	return slices.ContainsFunc(c.keys(), func(key string) bool { return slices.Contains(options, key) })
+}
+
+// mayClosePorts reports whether one of the options can close published ports on purpose.
+func (c Changes) mayClosePorts() bool {
+	return slices.ContainsFunc(optionspec.NetworkOptions, func(o optionspec.NetworkOption) bool { return o.ClosesPorts && c.hasAny(o.Name) })
 }
 
 // differingFrom returns the options that get another value than a network has.
@@ -61,18 +62,19 @@ func (c Changes) check(n network) error {
 	const onAllHosts = "all hosts of the network must agree on it; remove the network on all of them, and create it again"
 	mode := n.compared().Mode()
 	for _, key := range c.keys() {
+		o, _ := optionspec.FindNetworkOption(key)
 		switch {
-		case slices.Contains(netchange.PolicyOptions, key) && onLAN(n.compared()):
+		case o.Update == optionspec.ByPolicySet && onLAN(n.compared()):
 			return fmt.Errorf("-o %s: mode %s has no policy, because frames between its containers do not pass the host's firewall; "+
 				"for a policy, use a bridge network", key, mode)
-		case slices.Contains(netchange.PolicyOptions, key):
+		case o.Update == optionspec.ByPolicySet:
 			return fmt.Errorf("-o %s: the policy of a weft network changes without a restart; write it to a file, and type: %s FILE",
 				key, steps.Line("weft policy set", n.Name))
-		case slices.Contains(netchange.PlaceOptions, key):
+		case o.Update == optionspec.Fixed:
 			return fmt.Errorf("-o %s: cannot change, because the containers keep their addresses; remove the network, and create it again", key)
-		case key == plugin.OptionEnableIPv6:
+		case o.Update == optionspec.ByIPv6Flag:
 			return fmt.Errorf("-o %s: use `weft network update` with --ipv6 or --ipv6=false", key)
-		case mode == record.ModeOverlay && slices.Contains(netchange.SharedOptions, key):
+		case o.SharedIn(mode):
 			return fmt.Errorf("-o %s: %s", key, onAllHosts)
 		case c.Options[key] == "":
 			if err := record.CheckOptionName(mode, key); err != nil {

@@ -159,7 +159,7 @@ func (p *Plan) saveJournal() error { return safefile.WriteJSON(p.journalPath(), 
 // isObsolete reports whether a probe needs a container that has been removed, renamed or has finished, or a
 // port that the user's changes may close.
 func (j journal) isObsolete(probe compare.Probe) bool {
-	if probe.Port.IsValid() && j.Changes.hasAny(portOptions...) {
+	if probe.Port.IsValid() && j.Changes.mayClosePorts() {
 		return true
 	}
 	hasAlias := func(m member) bool {

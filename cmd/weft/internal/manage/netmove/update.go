@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
@@ -17,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/handover"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/ipam/options"
 )
 
@@ -77,8 +77,13 @@ func endsWarning(changed []string, warning string) bool {
 }
 
 func (n network) hasPolicy() bool {
-	restricts := func(option string) bool { return n.Options[option] != "" && input.Keyword(n.Options[option]) != "open" }
-	return slices.ContainsFunc(netchange.PolicyOptions, restricts)
+	for _, o := range optionspec.NetworkOptions {
+		value := n.Options[o.Name]
+		if o.Update == optionspec.ByPolicySet && value != "" && input.Keyword(value) != "open" {
+			return true
+		}
+	}
+	return false
 }
 
 // hostHasGateway reports whether the host takes the gateway's address of an overlay.

@@ -14,7 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
 	"github.com/weftnet/weft/internal/engine"
-	"github.com/weftnet/weft/internal/optionplace"
+	"github.com/weftnet/weft/internal/optionspec"
 	spelling "github.com/weftnet/weft/internal/plugin"
 )
 
@@ -57,7 +57,7 @@ func (h Host) Check(plugin *engine.Managed, given Values) (Values, error) {
 
 // unknownSetting never shows the value. It hides the name too if the argument may be a password in base64.
 func unknownSetting(name, value string, known []string) error {
-	if advice := optionplace.Plugin.Misplaced(name, "VALUE"); advice != "" {
+	if advice := optionspec.Plugin.Misplaced(name, "VALUE"); advice != "" {
 		return inputErrorf("%s %s", name, advice)
 	}
 	var lower []string

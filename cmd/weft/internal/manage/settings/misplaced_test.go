@@ -9,33 +9,33 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/optionplace"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/ipam/options"
 )
 
 // place is somewhere to write an option.
 type place struct {
-	optionplace.Place
+	optionspec.Place
 	heading string // its section of docs/options.md
 	advice  string // what comes before a name in the advice to write it there
 	give    func(t *testing.T, key, value string) error
 }
 
 var places = []place{
-	{optionplace.Network, "Options of networks", "use -o ", func(_ *testing.T, key, value string) error {
+	{optionspec.Network, "Options of networks", "use -o ", func(_ *testing.T, key, value string) error {
 		_, err := record.ParseNetworkOptions(map[string]any{plugin.OptionGeneric: map[string]any{key: value}}, []string{"bridge"}, "bridge")
 		return err
 	}},
-	{optionplace.IPAM, "Options of addresses", "--ipam-opt ", func(_ *testing.T, key, value string) error {
+	{optionspec.IPAM, "Options of addresses", "--ipam-opt ", func(_ *testing.T, key, value string) error {
 		_, err := options.Parse(map[string]string{key: value}, netip.Prefix{})
 		return err
 	}},
-	{optionplace.Endpoint, "Options of endpoints", "driver-opt=", func(_ *testing.T, key, value string) error {
+	{optionspec.Endpoint, "Options of endpoints", "driver-opt=", func(_ *testing.T, key, value string) error {
 		_, err := record.ParseEndpointOptions("bridge", map[string]any{key: value})
 		return err
 	}},
-	{optionplace.Plugin, "Settings of the plugin", "weft set ", func(t *testing.T, key, value string) error {
+	{optionspec.Plugin, "Settings of the plugin", "weft set ", func(t *testing.T, key, value string) error {
 		t.Helper()
 		_, err := check(t, "", key+"="+value)
 		return err
@@ -65,7 +65,7 @@ func TestEveryMisplacedOptionIsToldItsPlace(t *testing.T) {
 	for _, p := range places {
 		for _, name := range slices.Concat(p.documented(t), p.Names()) {
 			if p.Find(name) == "" {
-				t.Errorf("%s: add %s to internal/optionplace", p.heading, name)
+				t.Errorf("%s: add %s to internal/optionspec", p.heading, name)
 			}
 			homes[strings.ToLower(name)] = append(homes[strings.ToLower(name)], p)
 		}
@@ -97,7 +97,7 @@ func TestAdviceForMisplacedOptionCanBePastedAndHasNoSecret(t *testing.T) {
 		"MTU=1400":                             `did you mean "mtu"?`,
 	} {
 		key, value, _ := strings.Cut(given, "=")
-		err := places[optionplace.Network].give(t, key, value)
+		err := places[optionspec.Network].give(t, key, value)
 		if err == nil || !strings.Contains(err.Error()+"\n", want) || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("-o %s: %v; want %q", given, err, want)
 		}

@@ -1,14 +1,12 @@
-// Package optionplace says where an option belongs that was given in the wrong place. The driver, the IPAM and the
-// command each parse only their own options, so the names of all are here.
-//
-// Entry point: [Place.Misplaced].
-package optionplace
+package optionspec
 
 import (
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // Place is where users write options.
@@ -22,39 +20,50 @@ const (
 	Plugin                // weft set
 )
 
-// names omits Docker's own options, which have the prefix dockerPrefix.
-var names = [...][]string{
-	Network: {
-		"allow", "antispoof", "bridge", "burst", "deny", "discovery", "discovery_lan", "discovery_types", "dns", "dscp",
-		"egress", "egress_allow", "egress_policy", "encrypted", "fastpath", "follow_router", "group", "host_access",
-		"host_address", "host_firewall", "ipv6_subnet", "ipvlan_flag", "ipvlan_mode", "macvlan_mode", "masquerade_bridges",
-		"mode", "mtu", "names", "parent", "policy", "port", "priority", "probe", "publish", "rate_in", "rate_out", "reply",
-		"route_table", "route_when", "routes", "trunks", "vlan", "vni",
-	},
-	IPAM: {
-		"client_id", "dhcp", "dhcp_fallback", "dhcp_timeout", "hostname", "keep", "quarantine", "range", "register_dns",
-		"reserve", "server", "space", "tenant", "vendor_class",
-	},
-	Endpoint: {
-		"affinity", "allowed_addresses", "antispoof", "burst", "client_id", "dscp", "group", "hostname", "ip", "mac",
-		"priority", "rate_in", "rate_out", "register_dns", "vendor_class", "vip", "vlan",
-	},
-	Plugin: {
-		"DNS_DEFAULT_ROUTE", "ENCRYPT", "FORWARD_GUARD", "GOSSIP_PORT", "GRACE", "HISTORY", "HOST_FIREWALL", "INSTANCE", "JOIN",
-		"LOG_FORMAT", "LOG_LEVEL", "METRICS", "PEERS", "POOLS", "SCOPE", "SECRET", "STORE", "STORE_CA", "STORE_CERT", "STORE_KEY",
-		"STORE_PASSWORD", "STORE_USER", "UNDERLAY", "engine.source",
-	},
+// Names returns the sorted names of a place that users write, without Docker's own.
+func (p Place) Names() []string {
+	var names []string
+	switch p {
+	case Network:
+		names = networkNames()
+	case IPAM:
+		names = ipamWords()
+	case Endpoint:
+		names = endpointNames()
+	case Plugin:
+		names = slices.Clone(settings)
+	}
+	slices.Sort(names)
+	return names
 }
 
-const dockerPrefix = "com.docker.network."
+func networkNames() (names []string) {
+	for _, o := range NetworkOptions {
+		if !o.Hidden && !strings.HasPrefix(o.Name, plugin.OptionPrefix) {
+			names = append(names, o.Name)
+		}
+	}
+	return names
+}
 
-// Names returns the sorted names of a place, without Docker's own.
-func (p Place) Names() []string { return slices.Clone(names[p]) }
+// ipamWords returns what may stand before the first dot of a key of the IPAM.
+func ipamWords() []string {
+	words := slices.DeleteFunc(IPAMNames(), func(name string) bool { return strings.Contains(name, ".") })
+	return append(words, reserve)
+}
+
+func endpointNames() []string {
+	names := EndpointDHCPNames()
+	for _, o := range EndpointOptions {
+		names = append(names, o.Name)
+	}
+	return names
+}
 
 // Find returns a key as this place spells it, or "" if the place does not have it.
 func (p Place) Find(key string) string {
-	if lower := strings.ToLower(key); strings.HasPrefix(lower, dockerPrefix) {
-		forEndpoint := strings.HasPrefix(lower, dockerPrefix+"endpoint.")
+	if lower := strings.ToLower(key); strings.HasPrefix(lower, plugin.OptionPrefix) {
+		forEndpoint := strings.HasPrefix(lower, plugin.OptionPrefix+"endpoint.")
 		if p == Endpoint && forEndpoint || p == Network && !forEndpoint {
 			return lower
 		}
@@ -64,7 +73,7 @@ func (p Place) Find(key string) string {
 	if p == IPAM { // A container's name, or an option of the address server, may follow a dot.
 		word, _, _ = strings.Cut(key, ".")
 	}
-	for _, name := range names[p] {
+	for _, name := range p.Names() {
 		if strings.EqualFold(name, strings.ReplaceAll(word, "-", "_")) {
 			return name + key[len(word):]
 		}
