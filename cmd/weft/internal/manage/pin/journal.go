@@ -1,7 +1,6 @@
 package pin
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,6 +17,8 @@ import (
 
 // Docker forgets an endpoint's settings when it is disconnected, and its address when the container stops. So the job
 // in progress is saved in a journal, which the next run finishes first.
+
+var errDamagedJournal = errors.New("the journal of an unfinished change is damaged; check that your containers run and have their networks, and remove it")
 
 func (p *Plan) dir() string         { return filepath.Join(p.options.StateDir, "address-pin") }
 func (p *Plan) journalPath() string { return filepath.Join(p.dir(), "journal.json") }
@@ -67,9 +68,12 @@ func (p *Plan) readJournal() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	j := new(job)
-	if err := cmp.Or(err, json.Unmarshal(data, j)); err != nil {
+	if err != nil {
 		return fmt.Errorf("read the journal: %w", err)
+	}
+	j := new(job)
+	if err := json.Unmarshal(data, j); err != nil {
+		return fmt.Errorf("%s: %w", p.journalPath(), errDamagedJournal)
 	}
 	at := slices.IndexFunc(p.containers, j.concerns)
 	switch {
@@ -113,6 +117,9 @@ func (p *Plan) journalSteps(j *job, unfinished func(context.Context) bool) (writ
 
 // withRemedy adds to an error that a job is unfinished.
 func (p *Plan) withRemedy(cause error) error {
+	if errors.Is(cause, errDamagedJournal) { // It has its own remedy: repeating the command would not help.
+		return cause
+	}
 	if _, err := os.Stat(p.journalPath()); err == nil {
 		return fmt.Errorf("%w; a change is unfinished: correct the cause and repeat this command, or remove %s to give it up", cause, p.journalPath())
 	}

@@ -22,13 +22,7 @@ const releasedJournal = `{"Undo":false,
 
 func TestJournalOfReleaseIsFinishedAndKeepsItsJSON(t *testing.T) {
 	o := hostWithScript(t)
-	path := (&Plan{options: o}).journalPath()
-	if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(releasedJournal), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	leaveJournal(t, o, releasedJournal)
 	const detached = `{"ID": "1", "Name": "/web"}`
 	wantTexts(t, transcript(t.Context(), t, o, "start*", detached, sidecarJSON), "a change is unfinished")
 
@@ -53,6 +47,34 @@ func TestJournalHasNoSecrets(t *testing.T) {
 	if got := savedJournal(t, o); strings.Contains(got, "secret") {
 		t.Errorf("journal: %s", got)
 	}
+}
+
+func TestDamagedJournalIsReportedWithPathAndRemedy(t *testing.T) {
+	for _, text := range []string{"", releasedJournal[:40], `{"Addresses":1}`} {
+		o := hostWithScript(t)
+		path := leaveJournal(t, o, text)
+		want := "refused: " + path + ": the journal of an unfinished change is damaged; " +
+			"check that your containers run and have their networks, and remove it"
+		if got := transcript(t.Context(), t, o, "", webJSON); got != want {
+			t.Errorf("%q:\n got %s\nwant %s", text, got, want)
+		}
+		if got := savedJournal(t, o); got != text {
+			t.Errorf("the journal %q has become %q", text, got)
+		}
+	}
+}
+
+// leaveJournal writes the journal of an earlier run, and returns its path.
+func leaveJournal(t *testing.T, o Options, text string) string {
+	t.Helper()
+	path := (&Plan{options: o}).journalPath()
+	if err := os.Mkdir(filepath.Dir(path), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
 
 func savedJournal(t *testing.T, o Options) string {
