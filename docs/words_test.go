@@ -159,7 +159,7 @@ func TestDockerParityClaimsHaveE2EProbes(t *testing.T) {
 }
 
 // The docs may name only targets that the Makefile has, and `make test` and `make nightly` must run what
-// CONTRIBUTING.md says.
+// design/tests.md says.
 func TestDocumentedMakeTargetsMatchTheMakefile(t *testing.T) {
 	makefile := read(t, "../Makefile")
 	recipe := func(target string) string {
@@ -193,7 +193,7 @@ func TestDocumentedMakeTargetsMatchTheMakefile(t *testing.T) {
 		slices.Sort(all)
 		return slices.Compact(all)
 	}
-	table, _, _ := strings.Cut(read(t, "../CONTRIBUTING.md"), "\n\nWhere things live")
+	table, _, _ := strings.Cut(read(t, "design/tests.md"), "\n\n## Tests with an engine")
 	for _, target := range []string{"test", "test-all", "nightly"} {
 		_, row, _ := strings.Cut(table, "\n| `make "+target+"` |")
 		row, _, _ = strings.Cut(row, "\n")
@@ -203,13 +203,13 @@ func TestDocumentedMakeTargetsMatchTheMakefile(t *testing.T) {
 		}
 		for _, one := range runs {
 			if !strings.Contains(row, "`make "+one+"`") {
-				t.Errorf("make %s runs make %s, which its row in CONTRIBUTING.md does not say", target, one)
+				t.Errorf("make %s runs make %s, which its row in design/tests.md does not say", target, one)
 			}
 		}
 	}
 	for _, engine := range []string{"20", "26", "28", "29"} {
 		if !strings.Contains(recipe("nightly"), "e2e-"+engine) || !strings.Contains(table, engine) {
-			t.Errorf("engine %s is not in make nightly or not in CONTRIBUTING.md", engine)
+			t.Errorf("engine %s is not in make nightly or not in design/tests.md", engine)
 		}
 	}
 	if !strings.Contains(recipe("nightly"), "FUZZTIME=60s") || !strings.Contains(recipe("nightly"), "WEFT_NIGHTLY=1") {
