@@ -168,7 +168,7 @@ func TestDocumentedMakeTargetsMatchTheMakefile(t *testing.T) {
 			t.Fatalf("the Makefile has no target %s", target)
 		}
 		text, _, _ := strings.Cut(rest, "\n\n")
-		for _, m := range regexp.MustCompile(`(?m)^(NIGHTLY_\w+) +:= (.*)`).FindAllStringSubmatch(makefile, -1) {
+		for _, m := range regexp.MustCompile(`(?m)^((?:TEST|NIGHTLY)_\w+) +:= (.*)`).FindAllStringSubmatch(makefile, -1) {
 			text = strings.ReplaceAll(text, "$(filter $(LANES),$("+m[1]+"))", m[2])
 		}
 		return text

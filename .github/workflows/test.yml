@@ -1,4 +1,4 @@
-# What has to pass before a change lands, as in .ci/run.
+# What has to pass before a change lands, as in .ci/run: make test and make test-all, with a job for each lane.
 name: test
 on:
   push:
@@ -8,11 +8,31 @@ on:
 permissions:
   contents: read
 jobs:
-  test:
+  list:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    outputs:
+      lanes: ${{ steps.list.outputs.lanes }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        shell: bash # with pipefail
+        run: |
+          for target in test test-all; do
+            make "$target-lanes" | jq -R --arg target "$target" 'split(" ")[] | {target: $target, lane: .}'
+          done >"$RUNNER_TEMP/lanes.json"
+          lanes=$(jq -sc . "$RUNNER_TEMP/lanes.json")
+          echo "lanes=$lanes" >>"$GITHUB_OUTPUT"
+
+  lane:
+    name: ${{ matrix.lane }}
+    needs: list
     strategy:
       fail-fast: false
       matrix:
-        target: [test, test-all]
+        include: ${{ fromJSON(needs.list.outputs.lanes) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # The tests need Debian 12 and root, and start engines in namespaces of their own.
@@ -29,11 +49,11 @@ jobs:
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .github/prepare-runner.sh
-      - run: make ${{ matrix.target }}
+      - run: make ${{ matrix.target }} LANES=${{ matrix.lane }}
       - uses: actions/upload-artifact@v6
         if: failure() || cancelled()
         with:
-          name: engine-logs-${{ matrix.target }}-${{ github.run_attempt }}
+          name: engine-logs-${{ matrix.lane }}-${{ github.run_attempt }}
           # A run that times out leaves its logs in /dev/shm.
           path: |
             ${{ env.E2E_LOGS }}
