@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 
@@ -65,11 +64,8 @@ func (p program) pinOnce(ctx context.Context, find func() (string, error), o pin
 	defer plan.Close()
 	p.printMigration(plan.Describe())
 	if plan.NeedsConsent() && !yes && !runner.DryRun {
-		if !isTerminal(p.in) {
-			return false, errors.New("no terminal to ask at, so nothing was changed; add --yes to make these changes")
-		}
-		if !p.confirm(ctx, "Make these changes?") {
-			return false, errors.New("nothing was changed; answer y, or add --yes, to make these changes")
+		if err := p.confirmAction(ctx, "Make these changes?", "make these changes"); err != nil {
+			return false, err
 		}
 	}
 	report, err := plan.Run(ctx, runner)
