@@ -1,10 +1,10 @@
-// Package docker is how commands reach Docker: one client, and the lock of a plugin.
+// Package docker is how commands reach Docker: one client, the lock of a plugin, and the journals of unfinished changes.
 //
 // All queries use the API, and so do the steps that restart or remove a plugin. The docker program runs only the
 // changes for which it has work of its own: it packs a bundle, turns flags into requests, and starts Compose. Either
 // kind of step is shown as the command that a user would type.
 //
-// Entry points: [NewClient], [LockPlugin].
+// Entry points: [NewClient], [LockPlugin], [Client.LockJournal], [ReadJournal].
 package docker
 
 import (

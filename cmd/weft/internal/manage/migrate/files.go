@@ -193,15 +193,7 @@ func readFile(path string) (string, error) {
 	if err := composefile.CheckSize(path); err != nil {
 		return "", err
 	}
-	return readRegularFile(path)
-}
-
-// readRegularFile reads a regular file. A pipe would block, and Compose could not read it again.
-func readRegularFile(path string) (string, error) {
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-		return "", fmt.Errorf("%s: not a regular file", path)
-	}
-	data, err := os.ReadFile(path)
+	data, err := safefile.ReadRegular(path)
 	return string(data), err
 }
 

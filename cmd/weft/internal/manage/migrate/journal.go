@@ -2,14 +2,12 @@ package migrate
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
@@ -38,17 +36,13 @@ func (p *Plan) journalPath() string {
 
 // readJournal makes the plan treat the containers as they were before a killed run.
 func (p *Plan) readJournal() error {
-	text, err := readRegularFile(p.journalPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+	const ifDamaged = "remove it, repeat this command, and then start the services that should run"
+	resumed := new(journal)
+	found, err := docker.ReadJournal(p.journalPath(), resumed, ifDamaged)
+	if !found {
 		return p.options.adviseSudo(err)
 	}
-	p.resumed = new(journal)
-	if err := json.Unmarshal([]byte(text), p.resumed); err != nil {
-		return fmt.Errorf("%s: damaged; remove it, repeat this command, and then start the services that should run", p.journalPath())
-	}
+	p.resumed = resumed
 	p.separateUnfinished()
 	for i, c := range p.containers {
 		if err := checkVolumes(c, p.resumed.Mounts[replicaOf(c)]); err != nil {

@@ -2,17 +2,15 @@ package netmove
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/internal/handover"
 )
@@ -55,31 +53,29 @@ func (j journal) pluginName() string {
 
 func (p *Plan) journalPath() string { return filepath.Join(p.info.DockerRootDir, journalName) }
 
-// lockJournal keeps out the moves of all networks, since they can share containers. Docker's client inherits the lock,
-// because it goes on working if this process is killed.
+var errBusy = errors.New("another weft migrate --network or weft network update, or a command that it started, is running; wait until it ends")
+
+// lockJournal keeps out the moves of all networks, since they can share containers.
 func (p *Plan) lockJournal() (err error) {
-	p.lock, err = safefile.LockDir(p.info.DockerRootDir)
-	if errors.Is(err, safefile.ErrLocked) {
-		return errors.New("another weft migrate --network or weft network update, or a command that it started, is running; wait until it ends")
-	}
-	if err != nil {
+	p.lock, err = p.options.Docker.LockJournal(p.info.DockerRootDir, errBusy)
+	if err != nil && !errors.Is(err, errBusy) {
 		return fmt.Errorf("%w; run this with sudo, on Docker's host", err)
 	}
-	p.options.Docker.CLI.Inherited = p.lock.Files()
-	return nil
+	return err
 }
 
-// loadJournal reads a journal. The error matches [fs.ErrNotExist] if no move is unfinished.
-func loadJournal(path string) (j journal, err error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return j, err
+// loadJournal reads the journal of an unfinished move, if there is one.
+func loadJournal(path string) (j journal, found bool, err error) {
+	const ifDamaged = "check your networks and containers, and remove it"
+	found, err = docker.ReadJournal(path, &j, ifDamaged)
+	if found && !j.isComplete() {
+		return j, false, docker.DamagedJournal(path, ifDamaged)
 	}
-	err = json.Unmarshal(data, &j)
-	if err != nil || j.From.Name == "" || j.To.Name != j.From.Name || j.Handover != nil && !j.isCompleteUpdate() {
-		return j, fmt.Errorf("%s: the journal of an unfinished move is damaged; check your networks and containers, and remove it", path)
-	}
-	return j, nil
+	return j, found, err
+}
+
+func (j journal) isComplete() bool {
+	return j.From.Name != "" && j.To.Name == j.From.Name && (j.Handover == nil || j.isCompleteUpdate())
 }
 
 // Unfinished is a move that was interrupted, or is still running.
@@ -90,11 +86,8 @@ type Unfinished struct {
 
 // FindUnfinished reads the journal in an engine's data directory. It takes no lock, and needs no running engine.
 func FindUnfinished(dataRoot string) (move Unfinished, found bool, err error) {
-	j, err := loadJournal(filepath.Join(dataRoot, journalName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return move, false, nil
-	}
-	if err != nil {
+	j, found, err := loadJournal(filepath.Join(dataRoot, journalName))
+	if !found {
 		return move, false, err
 	}
 	if j.Handover != nil {
@@ -107,14 +100,12 @@ func FindUnfinished(dataRoot string) (move Unfinished, found bool, err error) {
 }
 
 // readJournal takes over the move of a run that did not finish.
-func (p *Plan) readJournal() (err error) {
-	p.move, err = loadJournal(p.journalPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
+func (p *Plan) readJournal() error {
+	move, found, err := loadJournal(p.journalPath())
+	if !found {
 		return err
 	}
+	p.move = move
 	word := p.options.Network
 	sameNetwork := word == p.name() || len(word) >= shortID && strings.HasPrefix(p.move.From.ID, word)
 	sameChanges := p.options.Changes.IsZero() || slices.Equal(p.options.Changes.args(), p.move.Changes.args())

@@ -57,7 +57,7 @@ func TestStoredJournalIsFinished(t *testing.T) {
 
 // The file is from an update on Docker 29, which was killed after Compose had removed a member. It must never change.
 func TestStoredJournalNamesRemovedMember(t *testing.T) {
-	j, err := loadJournal("testdata/ended-member-journal.json")
+	j, _, err := loadJournal("testdata/ended-member-journal.json")
 	if err != nil {
 		t.Fatal(err)
 	}

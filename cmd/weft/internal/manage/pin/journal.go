@@ -2,14 +2,13 @@ package pin
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
@@ -18,27 +17,17 @@ import (
 // Docker forgets an endpoint's settings when it is disconnected, and its address when the container stops. So the job
 // in progress is saved in a journal, which the next run finishes first.
 
-var errDamagedJournal = errors.New("the journal of an unfinished change is damaged; check that your containers run and have their networks, and remove it")
-
 func (p *Plan) dir() string         { return filepath.Join(p.options.StateDir, "address-pin") }
 func (p *Plan) journalPath() string { return filepath.Join(p.dir(), "journal.json") }
 
-// lock keeps out a second run, which would take the journal for that of a killed one. Docker's client inherits the
-// lock, because it goes on working if this process is killed.
-func (p *Plan) lock() error {
+// lock keeps out a second run.
+func (p *Plan) lock() (err error) {
 	if err := safefile.EnsurePrivateDir(p.dir()); err != nil {
 		return err
 	}
-	lock, err := safefile.LockDir(p.dir())
-	if errors.Is(err, safefile.ErrLocked) {
-		return errors.New("another weft address pin, or a command that it started, is running; wait until it ends")
-	}
-	if err != nil {
-		return err
-	}
-	p.locked = lock
-	p.options.Docker.CLI.Inherited = lock.Files()
-	return nil
+	busy := errors.New("another weft address pin, or a command that it started, is running; wait until it ends")
+	p.locked, err = p.options.Docker.LockJournal(p.dir(), busy)
+	return err
 }
 
 // Close releases the plan's locks.
@@ -64,16 +53,11 @@ func forJournal(c engine.Container) *engine.Container {
 
 // readJournal plans the job of a killed command, unless its containers are gone.
 func (p *Plan) readJournal() error {
-	data, err := os.ReadFile(p.journalPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("read the journal: %w", err)
-	}
+	const ifDamaged = "check that your containers run and have their networks, and remove it"
 	j := new(job)
-	if err := json.Unmarshal(data, j); err != nil {
-		return fmt.Errorf("%s: %w", p.journalPath(), errDamagedJournal)
+	found, err := docker.ReadJournal(p.journalPath(), j, ifDamaged)
+	if !found {
+		return err
 	}
 	at := slices.IndexFunc(p.containers, j.concerns)
 	switch {
@@ -117,7 +101,7 @@ func (p *Plan) journalSteps(j *job, unfinished func(context.Context) bool) (writ
 
 // withRemedy adds to an error that a job is unfinished.
 func (p *Plan) withRemedy(cause error) error {
-	if errors.Is(cause, errDamagedJournal) { // It has its own remedy: repeating the command would not help.
+	if errors.Is(cause, docker.ErrDamagedJournal) { // It has its own remedy: repeating the command would not help.
 		return cause
 	}
 	if _, err := os.Stat(p.journalPath()); err == nil {
