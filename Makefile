@@ -152,7 +152,8 @@ older-engines: ## run the end-to-end tests marked //tier:older-engines with Dock
 	$(e2e_tier)
 
 unit: ## run go test ./..., and fail if a test lacks root or a program (root)
-	$(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 4 -timeout 20m ./...
+	$(if $(SHORTENED),: >'$(SHORTENED)')
+	WEFT_SHORTENED='$(abspath $(SHORTENED))' $(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 4 -timeout 20m ./...
 
 unprivileged: ## run go test ./... as the user nobody
 	hack/unprivileged.sh -vet=off -shuffle=on -p 4
@@ -165,9 +166,18 @@ else
 	$(GO) test -race -vet=off -shuffle=on -p 2 -timeout 20m -run '$(CONCURRENT)' $(call packages_with,^func Test\w*($(CONCURRENT)))
 endif
 
+# With SHORTENED=FILE, make unit lists the tests that it has skipped or shortened, and make unraced runs only these.
 unraced: ## run the long tests that need no Docker, without the race detector
-	packages=$$(hack/tiered-packages.sh)
-	$(ALL) $(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 3 -timeout 30m $$packages
+ifdef SHORTENED
+	mapfile -t packages < <(cut -d' ' -f2- '$(SHORTENED)' | sort -u)
+	tests=$$(cut -d' ' -f1 '$(SHORTENED)' | sort -u | paste -sd'|')
+	[ -n "$$tests" ] || { echo "SHORTENED=$(SHORTENED): lists no test; run make unit with it first" >&2; exit 2; }
+else
+	list=$$(hack/tiered-packages.sh)
+	mapfile -t packages <<<"$$list"
+	tests='.*'
+endif
+	$(ALL) $(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 3 -timeout 30m -run "^($$tests)\$$" "$${packages[@]}"
 
 daemon: ## test the whole program without Docker; WEFT_NIGHTLY=1 adds the race detector
 	export $(ALL) $(NO_SKIPS)

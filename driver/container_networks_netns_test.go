@@ -27,7 +27,7 @@ func TestPublishedPortRepliesViaHostDespiteLANLink(t *testing.T) {
 		{"mode": "macvlan", "parent": "lan0", "probe": "false"},
 		{"bridge": "br0", "probe": "false"},
 	} {
-		for _, lanFirst := range tiertest.Size([]bool{false, true}, []bool{onLAN["bridge"] != nil}) {
+		for _, lanFirst := range tiertest.Size(t, []bool{false, true}, []bool{onLAN["bridge"] != nil}) {
 			name := "LAN connected later"
 			if lanFirst {
 				name = "LAN first"
@@ -200,7 +200,7 @@ func checkRepliesViaHost(t *testing.T, onLAN map[string]any, lanFirst bool) {
 // through the bridge, so the bridge endpoint has published nothing.
 func TestPortPublishedAfterRestartRepliesViaHost(t *testing.T) {
 	t.Parallel()
-	for _, lanFirst := range tiertest.Size([]bool{false, true}, []bool{false}) {
+	for _, lanFirst := range tiertest.Size(t, []bool{false, true}, []bool{false}) {
 		h := newLANHost(t, map[string]any{"mode": "macvlan", "parent": "lan0", "probe": "false"})
 		if lanFirst {
 			h.joinLAN()

@@ -73,7 +73,7 @@ func TestConcurrentJoinsOfTwoNetworksNeedNoRepair(t *testing.T) {
 	}
 	for i := range 16 {
 		calls.Go(func() {
-			for round := range tiertest.Size(20, 4) {
+			for round := range tiertest.Size(t, 20, 4) {
 				a, b := numbered(1+i*1000+round), numbered(500+i*1000+round)
 				box := func(n, e string) string {
 					return strings.Replace(joinBody(n, e), "0123456789ab", fmt.Sprintf("%012x", 1+i*100+round), 1)

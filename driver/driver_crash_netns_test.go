@@ -76,7 +76,7 @@ func (k killableKernel) LiftGuard(ctx context.Context, needed func() (v4, v6 boo
 func (h *machine) survive(cut tally, method string, call func() error) {
 	h.t.Helper()
 	seen := map[string]bool{}
-	if !tiertest.All() {
+	if !tiertest.All(h.t) {
 		for step := range strings.SplitSeq(sparedSteps, "; ") {
 			seen[step] = true
 			seen["after the answer, "+step] = true
@@ -114,13 +114,13 @@ func TestRealKernelRecoversFromKillAtEveryStep(t *testing.T) {
 	t.Parallel()
 	netnstest.NeedRoot(t)
 	cut := tally{}
-	t.Cleanup(func() { cut.check(t, tiertest.Size(killedSteps, killedBridgeSteps)) })
+	t.Cleanup(func() { cut.check(t, tiertest.Size(t, killedSteps, killedBridgeSteps)) })
 	for name, generic := range map[string]map[string]any{
 		"bridge":   {},
 		"macvlan":  {"mode": "macvlan", "parent": "lan0", "host_access": "true", "probe": "false"},
 		"passthru": {"mode": "macvlan", "parent": "lan0", "macvlan_mode": "passthru", "probe": "false"},
 	} {
-		if name != "bridge" && !tiertest.All() {
+		if name != "bridge" && !tiertest.All(t) {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

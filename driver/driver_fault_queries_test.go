@@ -152,11 +152,12 @@ func (h queryFaultHost) WaitMACFree(ctx context.Context, link string) error {
 
 // queryScenarios returns the scenarios of driver_fault_test.go and those that query the host most. Unless the whole test suite
 // runs, it returns only two.
-func queryScenarios() map[string]scenario {
+func queryScenarios(t *testing.T) map[string]scenario {
+	t.Helper()
 	all := maps.Clone(scenarios)
 	all["existing bridge"] = scenario{acts: existingActs, between: scenarios["bridge"].between}
 	all["overlay"] = scenario{acts: spanningActs, between: scenarios["bridge"].between}
-	if !tiertest.All() {
+	if !tiertest.All(t) {
 		return map[string]scenario{"bridge": all["bridge"], "macvlan, host access": all["macvlan, host access"]}
 	}
 	return all
@@ -234,7 +235,7 @@ func TestCallsRecoverFromEveryFailedQuery(t *testing.T) {
 	t.Parallel()
 	q := &queryFaults{failed: map[string]int{}}
 	calls := 0
-	for name, s := range queryScenarios() {
+	for name, s := range queryScenarios(t) {
 		t.Run(name, func(t *testing.T) {
 			for i, c := range s.acts {
 				calls += eachQuery(t, q, func(k int) bool {

@@ -188,7 +188,7 @@ func eachStep(t *testing.T, interrupt func(t *testing.T, at cutPoint) (hit strin
 				for i, names := range stepsOf(t, s, late) {
 					method := s.acts[i].method
 					for n, step := range names {
-						if !tiertest.All() && cut.has(method, step) {
+						if !tiertest.All(t) && cut.has(method, step) {
 							continue
 						}
 						t.Run(fmt.Sprintf("%d %s %d late=%t", i, method, n+1, late), func(t *testing.T) {

@@ -27,7 +27,7 @@ func TestGoldenFilesMatchRealKernel(t *testing.T) {
 		if strings.Contains(c.options, "bridge=ovs:") {
 			continue // An Open vSwitch port is not in the kernel; TestOVSAppliesVLANsAndRatesAcrossRestarts checks it with ovs-vsctl.
 		}
-		if !tiertest.All() && !slices.Contains([]string{"dual", "existing", "rates"}, c.name) {
+		if !tiertest.All(t) && !slices.Contains([]string{"dual", "existing", "rates"}, c.name) {
 			continue
 		}
 		t.Run("bridge/"+c.name, func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestGoldenFilesMatchRealKernel(t *testing.T) {
 		})
 	}
 	for _, c := range parentCases {
-		if !tiertest.All() && slices.Contains(plainParents, c.name) {
+		if !tiertest.All(t) && slices.Contains(plainParents, c.name) {
 			continue
 		}
 		t.Run("parent/"+c.name, func(t *testing.T) {

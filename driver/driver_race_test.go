@@ -73,7 +73,7 @@ func TestConcurrentCallsNeedNoRepair(t *testing.T) {
 func (r *rig) live(t *testing.T, network string, i int) {
 	t.Helper()
 	addr := fmt.Sprintf("10.%d.0.%d/24", 1+i%2, 10+i)
-	for round := range tiertest.Size(10, 2) {
+	for round := range tiertest.Size(t, 10, 2) {
 		id := numbered(1 + i*100 + round)
 		body := createEndpoint(network, id, addr, "")
 		for _, c := range []struct{ method, body string }{

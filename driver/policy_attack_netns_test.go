@@ -86,7 +86,7 @@ func TestCraftedFramesCannotBypassPolicy(t *testing.T) {
 		// Under an open policy, the default verdict is to accept.
 		"open": {"deny": "web -> api tcp 22,40000,81-82 udp icmp"},
 	} {
-		for _, antispoof := range tiertest.Size([]string{"true", "false"}, []string{"false"}) {
+		for _, antispoof := range tiertest.Size(t, []string{"true", "false"}, []string{"false"}) {
 			t.Run(name+", antispoof="+antispoof, func(t *testing.T) {
 				t.Parallel()
 				netnstest.Enter(t)

@@ -77,7 +77,7 @@ func newEgressGatewayHost(t *testing.T) *egressGatewayHost {
 		receive(h.vpn, to.String(), func(c net.PacketConn, from net.Addr) { _, _ = c.WriteTo([]byte("x"), from) })
 		c := receive(h.web, ":0", func(net.PacketConn, net.Addr) { h.replies[i].Add(1) })
 		wg.Go(func() {
-			pace := tiertest.Size(time.Millisecond, 5*time.Millisecond)
+			pace := tiertest.Size(t, time.Millisecond, 5*time.Millisecond)
 			for ; t.Context().Err() == nil; time.Sleep(pace) {
 				if _, err := c.WriteTo([]byte("x"), to); err == nil {
 					h.sent[i].Add(1)
@@ -209,7 +209,7 @@ func (h *egressGatewayHost) flush() { h.host.Exec("nft", "flush", "ruleset") }
 // the blocking rules, to show that the test would have seen a leak.
 func TestEgressGatewayLeaksNoPacketsUnderFaults(t *testing.T) {
 	t.Parallel()
-	hosts, rounds := tiertest.Size(2, 1), tiertest.Size(16, 3)
+	hosts, rounds := tiertest.Size(t, 2, 1), tiertest.Size(t, 16, 3)
 	if os.Getenv("WEFT_NIGHTLY") == "1" {
 		hosts, rounds = 5, 200
 	}
@@ -286,7 +286,7 @@ func injectEgressGatewayFaults(t *testing.T, rounds int) {
 // and without the egress gateway.
 func TestPublishedPortsWorkBehindEgressGateway(t *testing.T) {
 	t.Parallel()
-	for _, filter := range tiertest.Size([]string{"0", "1", "2"}, []string{"1"}) {
+	for _, filter := range tiertest.Size(t, []string{"0", "1", "2"}, []string{"1"}) {
 		t.Run("rp_filter="+filter, func(t *testing.T) {
 			t.Parallel()
 			h := newEgressGatewayHost(t)

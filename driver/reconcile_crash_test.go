@@ -13,7 +13,7 @@ import (
 func TestStartAndRepairRecoverFromKillAtEveryStep(t *testing.T) {
 	t.Parallel()
 	kinds := []string{"bridge", "macvlan, host access", "overlay"}
-	if tiertest.All() {
+	if tiertest.All(t) {
 		kinds = append(kinds, "macvlan, slow", "macvlan, passthru")
 	}
 	cut := tally{}

@@ -42,7 +42,7 @@ func TestReconcileRecoversFromEveryFailedQuery(t *testing.T) {
 	t.Parallel()
 	q := &queryFaults{failed: map[string]int{}}
 	count := 0
-	for name, s := range queryScenarios() {
+	for name, s := range queryScenarios(t) {
 		t.Run(name, func(t *testing.T) {
 			r := newQueryFaultRig(t, q)
 			for i := range s.acts {
@@ -97,7 +97,7 @@ func TestStartRecoversFromEveryFailedQuery(t *testing.T) {
 	t.Parallel()
 	q := &queryFaults{failed: map[string]int{}}
 	count, ended := 0, 0
-	for name, s := range queryScenarios() {
+	for name, s := range queryScenarios(t) {
 		t.Run(name, func(t *testing.T) {
 			r := newQueryFaultRig(t, q)
 			for i := range s.acts {

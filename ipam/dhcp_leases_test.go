@@ -331,7 +331,7 @@ func (l *dhcpHost) confirmStart(a netip.Addr) bool {
 // on the LAN lease and release addresses of the same server.
 func TestLeasesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 	t.Parallel()
-	rapid.Check(t, func(r *rapid.T) {
+	checkProperty(t, func(r *rapid.T) {
 		l := newDHCPHost(t, map[string]string{"reserve.r": "10.77.0.103"})
 		live := map[netip.Addr]string{}
 		name := rapid.SampledFrom([]string{"", "", "a", "b", "r"})

@@ -15,7 +15,7 @@ import (
 // assigned twice, and none is lost.
 func TestDividedCallsNeverDuplicateOrLoseAddresses(t *testing.T) {
 	t.Parallel()
-	seeds := tiertest.Size(6, 2)
+	seeds := tiertest.Size(t, 6, 2)
 	if os.Getenv("WEFT_SOAK") != "" {
 		seeds = 200
 	}

@@ -522,7 +522,7 @@ func TestDividedExplicitRequestTransfersOneAddress(t *testing.T) {
 		play(t, l, all, div6, `
 			alpha: pool local fd44::/64 space=blue -> P
 			beta: pool local fd44::/64 space=blue -> P`)
-		singles := tiertest.Size(240, 100)
+		singles := tiertest.Size(t, 240, 100)
 		for n := range singles {
 			if n == 90 {
 				play(t, l, all, div6, `

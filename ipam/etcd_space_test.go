@@ -316,7 +316,7 @@ func TestSharedConcurrentRequestsGetDistinctAddresses(t *testing.T) {
 		for c := range 6 {
 			wg.Go(func() {
 				const id = "space=blue,10.44.0.0/22"
-				for n := range tiertest.Size(40, 8) {
+				for n := range tiertest.Size(t, 40, 8) {
 					line := "addr " + id
 					if n%4 == 0 {
 						line = fmt.Sprintf("addr %s 10.44.3.%d", id, n+1)
@@ -372,7 +372,7 @@ func TestSharedConcurrentRequestsGetDistinctAddresses(t *testing.T) {
 func TestConcurrentHostsAgreeOnOneGateway(t *testing.T) {
 	t.Parallel()
 	_, all := newHosts(t, 3)
-	for n := range tiertest.Size(20, 6) {
+	for n := range tiertest.Size(t, 20, 6) {
 		id := fmt.Sprintf("space=blue,10.%d.0.0/24", n)
 		answers := make([]string, 3)
 		var wg sync.WaitGroup
@@ -758,7 +758,7 @@ func TestSharedPoolSurvivesEveryEtcdFault(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"fail", "uncertain before", "uncertain after", "crash before", "crash after", "question"} {
 		at := int64(0)
-		for ; ; at += tiertest.Size[int64](1, 3) {
+		for ; ; at += tiertest.Size[int64](t, 1, 3) {
 			reached := false
 			synctest.Test(t, func(t *testing.T) { reached = failWriteOnce(t, mode, at) })
 			if !reached {
@@ -1137,7 +1137,7 @@ func TestSharedSpaceMatchesModelUnderCrashes(t *testing.T) {
 			},
 		})
 	}
-	rapid.Check(t, func(r *rapid.T) { rapid.SyncTest(r, check) })
+	checkProperty(t, func(r *rapid.T) { rapid.SyncTest(r, check) })
 }
 
 // A host that does not know yet that a container uses its address again does not remove the binding of the container's

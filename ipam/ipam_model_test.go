@@ -549,7 +549,7 @@ func TestIPAMMatchesModelUnderRandomCalls(t *testing.T) {
 			ids = append(ids, id)
 		}
 	}
-	rapid.Check(t, func(r *rapid.T) {
+	checkProperty(t, func(r *rapid.T) {
 		h := newTestHost(t)
 		h.clock, h.led = time.Unix(1_800_000_000, 0), rapid.Bool().Draw(r, "led")
 		h.restart()

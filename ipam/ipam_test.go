@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"github.com/sirupsen/logrus/hooks/test"
 	"golang.org/x/sync/errgroup"
+	"pgregory.net/rapid"
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
@@ -745,9 +747,23 @@ func TestLoadRefusesBadRecords(t *testing.T) {
 }
 
 func TestMain(m *testing.M) {
-	if !tiertest.All() { // run fewer randomized checks by default; the command line overrides this
-		_ = flag.Set("rapid.checks", "10") // Set cannot fail for a valid number
-		_ = flag.Set("rapid.seed", "1")
-	}
 	os.Exit(waittest.Run(m))
 }
+
+// checkProperty is rapid.Check with few cases in the short tier.
+func checkProperty(t *testing.T, property func(*rapid.T)) {
+	t.Helper()
+	if !tiertest.All(t) {
+		shortenChecks()
+	}
+	rapid.Check(t, property)
+}
+
+// shortenChecks sets those of rapid's flags that the command line has not.
+var shortenChecks = sync.OnceFunc(func() {
+	short := map[string]string{"rapid.checks": "10", "rapid.seed": "1"}
+	flag.Visit(func(given *flag.Flag) { delete(short, given.Name) })
+	for name, value := range short {
+		_ = flag.Set(name, value) // Set cannot fail for a valid number.
+	}
+})

@@ -457,7 +457,7 @@ func TestStrandedAddressesAreListedAndReleasable(t *testing.T) {
 // An address whose request was in flight is freed if no endpoint is created for it.
 func TestAddressesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 	cut := map[bool]int{} // the number of interrupted writes, by whether they had reached the disk
-	rapid.Check(t, func(r *rapid.T) {
+	checkProperty(t, func(r *rapid.T) {
 		h := newFrozenHost(t)
 		var f *faulty
 		h.wrap = func(x records) records {

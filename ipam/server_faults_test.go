@@ -44,7 +44,7 @@ func TestServerURLRespellingFreesNoAddresses(t *testing.T) {
 	t.Parallel()
 	sequels := []string{"", "restart", "lost", "lost, restart", "lost, unusable"}
 	for _, url := range []string{"https://LOCALHOST%s", "https://localhost%s/", "https://127.0.0.1%s"} {
-		for _, then := range tiertest.Size(sequels, sequels[3:]) {
+		for _, then := range tiertest.Size(t, sequels, sequels[3:]) {
 			s := newTestServer(t)
 			h, port := s.host("a"), s.localhost()
 			const create, pool = "pool local 4 server.network=lab server.spare=1 server=", "server=localhost,10.88.0.0/24"

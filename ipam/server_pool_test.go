@@ -447,7 +447,7 @@ func (s *testServer) agree(h serverHost, used []string) {
 // Three hosts share a server that fails at random, and restart at random.
 func TestServerNeverGrantsOneAddressToTwoHosts(t *testing.T) {
 	t.Parallel()
-	for seed := range tiertest.Size[uint64](4, 1) {
+	for seed := range tiertest.Size[uint64](t, 4, 1) {
 		s, r := newTestServer(t), rand.New(rand.NewPCG(seed, 1))
 		hosts := []serverHost{s.lab("a", "server.spare=2"), s.lab("b", "server.spare=2"), s.lab("c", "server.spare=0")}
 		used := make([][]string, len(hosts))
@@ -485,7 +485,7 @@ func TestServerPoolSurvivesEveryDiskFault(t *testing.T) {
 	for _, mode := range []string{"fail before", "uncertain after", "crash before", "crash after"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			for at := 0; ; at += tiertest.Size(1, 4) {
+			for at := 0; ; at += tiertest.Size(t, 1, 4) {
 				s, f := newTestServer(t), &faulty{at: -1, mode: mode}
 				h := s.host("a")
 				h.wrap = func(r records) records { f.records = r; return f }

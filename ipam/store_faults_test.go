@@ -117,7 +117,7 @@ func TestLocalPoolsSurviveEveryDiskFault(t *testing.T) {
 	for _, mode := range []string{"fail", "uncertain before", "uncertain after", "crash before", "crash after"} {
 		t.Run(mode, func(t *testing.T) {
 			cut := map[string]int{}
-			for at := 0; ; at += tiertest.Size(1, 3) {
+			for at := 0; ; at += tiertest.Size(t, 1, 3) {
 				hit, reached := failOnce(t, mode, at)
 				if !reached {
 					t.Logf("failed: %v", cut)

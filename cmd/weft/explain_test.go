@@ -150,8 +150,9 @@ var (
 )
 
 // sample returns every third case, or with make test-all every case.
-func sample[T any](cases []T) (list []T) {
-	for chunk := range slices.Chunk(cases, tiertest.Size(1, 3)) {
+func sample[T any](t *testing.T, cases []T) (list []T) {
+	t.Helper()
+	for chunk := range slices.Chunk(cases, tiertest.Size(t, 1, 3)) {
 		list = append(list, chunk[0])
 	}
 	return list
@@ -167,14 +168,14 @@ func TestExplainNamesTheCauseOfEachNetworkFault(t *testing.T) {
 		x.addOtherContainers()
 		x.replacePluginWithFake()
 		x.checkOutputForms()
-		x.check(longTimeouts, sample(healthyCases)...)
-		x.check(silentTimeouts, sample(healthySilentCases)...)
+		x.check(longTimeouts, sample(t, healthyCases)...)
+		x.check(silentTimeouts, sample(t, healthySilentCases)...)
 	})
 	t.Run("faults", func(t *testing.T) {
 		t.Parallel()
 		x := newBridgeHost(t)
 		x.replacePluginWithFake()
-		x.check(longTimeouts, sample(faults)...)
+		x.check(longTimeouts, sample(t, faults)...)
 		x.check(explain.Timeouts{Probe: waittest.Timeout}, largePings)
 		x.check(mixedTimeouts, largePackets)
 		x.checkLiveMode()
@@ -186,7 +187,7 @@ func TestExplainNamesTheCauseOfEachNetworkFault(t *testing.T) {
 		x.replacePluginWithFake()
 		x.last.Cluster.Peers = []cluster.Peer{{Name: "host2", VTEP: netip.MustParseAddr("192.0.2.77"), Unreachable: time.Now()}}
 		legacy := "XTABLES_LOCKFILE=" + filepath.Join(t.TempDir(), "xtables.lock") + " iptables-legacy"
-		x.check(silentTimeouts, sample(silentFaults(legacy))...)
+		x.check(silentTimeouts, sample(t, silentFaults(legacy))...)
 		x.awaitPaths()
 		x.checkPingLayers()
 	})
@@ -300,8 +301,8 @@ func (x *testHost) checkOutputForms() {
 			x.t.Errorf("weft explain %s: exit code %d, %s\nwant 2, %s", query, code, out, want)
 		}
 	}
-	watch := tiertest.Size(5*time.Second, 100*time.Millisecond)
-	x.timeouts.Watch = tiertest.Size(0, watch) // A timeout of 0 selects the default.
+	watch := tiertest.Size(x.t, 5*time.Second, 100*time.Millisecond)
+	x.timeouts.Watch = tiertest.Size(x.t, 0, watch) // A timeout of 0 selects the default.
 	for query, want := range map[string]string{
 		"192.0.2.9 web:80": fmt.Sprintf("let it contact web:80 now; weft waits %v\nunknown whether 192.0.2.9 reaches web:80: "+
 			"weft saw no attempt within %[1]v.\nDo: if it uses the published port, ask for host:8080\n", watch),
@@ -327,9 +328,9 @@ func (x *testHost) checkOutputForms() {
 // which Docker 27 and older turn on.
 func (x *testHost) checkLANClients() {
 	x.t.Helper()
-	for _, filtered := range tiertest.Size([]bool{true, false}, []bool{netnstest.HasBridgeNetfilter()}) {
+	for _, filtered := range tiertest.Size(x.t, []bool{true, false}, []bool{netnstest.HasBridgeNetfilter()}) {
 		netnstest.FilterBridges(x.t, filtered)
-		for _, c := range sample([]struct {
+		for _, c := range sample(x.t, []struct {
 			proto    string
 			port     int
 			want     string
@@ -486,7 +487,7 @@ func (x *testHost) checkRemoteHost() {
 		{faultCase{"the cable", "outside: ip link set tun1 down", "outside: ip link set tun1 up", "client far", "no-answer-elsewhere far"},
 			silentTimeouts, time.Second},
 	}
-	for _, c := range tiertest.Size(cases, cases[:2]) {
+	for _, c := range tiertest.Size(x.t, cases, cases[:2]) {
 		x.timeouts = c.timeouts
 		x.breaks(c.breaks)
 		words := append(strings.Fields(c.query), "--remote", fmt.Sprintf("%s %s=%v %s", there, watchSetting, c.watch, servetest.Program))

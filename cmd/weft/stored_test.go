@@ -253,7 +253,7 @@ func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 		{"0c4fd87/peers-a", "0c4fd87/peers-b"}, {"0c4fd87/swarm-manager", "0c4fd87/swarm-worker"},
 	}
 	short := [][]string{{"b31ba8b/engine-20.10"}, {"3d8bfdb/engine-28.5"}, {"3d8bfdb/swarm-manager", "3d8bfdb/swarm-worker"}}
-	for _, hosts := range tiertest.Size(all, short) {
+	for _, hosts := range tiertest.Size(t, all, short) {
 		openStored(t, hosts)
 	}
 }

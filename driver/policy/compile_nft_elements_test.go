@@ -13,7 +13,7 @@ import (
 
 func TestNftElementsGiveSameVerdictsAsDecide(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	for range tiertest.Size(100, 20) {
+	for range tiertest.Size(t, 100, 20) {
 		p := random(r)
 		containers := []Container{{Groups: []string{"a", "b"}}, {Groups: []string{"_a"}}, {Groups: []string{"_a", "b"}}, {Groups: []string{"_"}}}
 		m := NewTable(p, Place{Bridge: "br"}).With(containers, nil)

@@ -12,7 +12,7 @@ func TestClientThatAnswersPingCheckGetsItsAddress(t *testing.T) {
 	t.Parallel()
 	cfg := config4
 	cfg.Ping = true
-	for _, kind := range kinds(cfg) {
+	for _, kind := range kinds(t, cfg) {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
 			host, router := newLAN(t)

@@ -38,7 +38,7 @@ func onEach(t *testing.T, cfg dhcptest.Config, f func(*lan), some ...dhcptest.Ki
 	t.Helper()
 	t.Parallel()
 	if some == nil {
-		some = kinds(cfg)
+		some = kinds(t, cfg)
 	}
 	for _, kind := range some {
 		t.Run(string(kind), func(t *testing.T) {
@@ -51,8 +51,9 @@ func onEach(t *testing.T, cfg dhcptest.Config, f func(*lan), some ...dhcptest.Ki
 
 // kinds returns the servers for the configuration's IP family. The default test tier uses only those that `make deps`
 // installs.
-func kinds(cfg dhcptest.Config) []dhcptest.Kind {
-	all := tiertest.Size([]dhcptest.Kind{dhcptest.Dnsmasq, dhcptest.ISC, dhcptest.Kea}, []dhcptest.Kind{dhcptest.Dnsmasq})
+func kinds(t *testing.T, cfg dhcptest.Config) []dhcptest.Kind {
+	t.Helper()
+	all := tiertest.Size(t, []dhcptest.Kind{dhcptest.Dnsmasq, dhcptest.ISC, dhcptest.Kea}, []dhcptest.Kind{dhcptest.Dnsmasq})
 	if cfg.Subnet.Addr().Is4() {
 		all = append(all, dhcptest.Udhcpd)
 	}
@@ -238,13 +239,13 @@ func TestRepeatedExtendMovesLeaseEndAtServer(t *testing.T) {
 	}
 	var all []*held
 	for name, cfg := range families {
-		for _, kind := range kinds(cfg) {
+		for _, kind := range kinds(t, cfg) {
 			host, router := newLAN(t)
 			n := &lan{t, kind, dhcptest.Start(t, kind, router, cfg), cfg.Subnet}
 			all = append(all, &held{lan: n, host: host, name: string(kind) + " " + name})
 		}
 	}
-	times := tiertest.Size(10, 3)
+	times := tiertest.Size(t, 10, 3)
 	for round := range times + 1 {
 		if round > 0 {
 			time.Sleep(time.Second) // servers count whole seconds

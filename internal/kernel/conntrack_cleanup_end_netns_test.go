@@ -163,7 +163,7 @@ func TestTableRebuildDeletesStaleConntrackEntries(t *testing.T) {
 			return k.Remove(t.Context(), datapath.State{Elements: []datapath.Element{{Set: datapath.SetInternal, Link: "wfx"}}})
 		},
 	} {
-		if !inSweep(name, "publishing another port") {
+		if !inSweep(t, name, "publishing another port") {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

@@ -115,7 +115,7 @@ func TestConntrackCleanupCoversPortRanges(t *testing.T) {
 // Unpublishing a port deletes the flows of every protocol and family from that port to its container, and no others.
 func TestUnpublishingDeletesConntrackEntries(t *testing.T) {
 	t.Parallel()
-	for _, p := range tiertest.Size([]datapath.Proto{datapath.TCP, datapath.UDP, datapath.SCTP}, []datapath.Proto{datapath.UDP}) {
+	for _, p := range tiertest.Size(t, []datapath.Proto{datapath.TCP, datapath.UDP, datapath.SCTP}, []datapath.Proto{datapath.UDP}) {
 		t.Run(p.String(), func(t *testing.T) {
 			k, _ := newKernel(t)
 			s := datapath.State{Elements: []datapath.Element{

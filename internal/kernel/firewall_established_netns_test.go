@@ -69,7 +69,7 @@ func (w *world) packetsOf(program, chain, text string) (packets int) {
 
 func TestEstablishedConnectionsSkipDockersChainsButNotDockerUser(t *testing.T) {
 	t.Parallel()
-	for _, variant := range tiertest.Size([]string{"nft", "legacy"}, []string{"nft"}) {
+	for _, variant := range tiertest.Size(t, []string{"nft", "legacy"}, []string{"nft"}) {
 		t.Run(variant, func(t *testing.T) {
 			t.Parallel()
 			w, program := newWorld(t, true), "iptables-"+variant
@@ -132,7 +132,7 @@ func TestNoPacketIsLostWhileRulesOfFeaturesComeAndGo(t *testing.T) {
 
 // addAndRemoveFeatures lets other networks begin and cease to use features, one after the other.
 func addAndRemoveFeatures(ctx context.Context, w *world) error {
-	for range tiertest.Size(10, 2) {
+	for range tiertest.Size(w.t, 10, 2) {
 		for _, e := range []datapath.Element{
 			{Set: datapath.SetPoliced, Link: "other"},
 			{Set: datapath.SetInternal, Link: "other"},

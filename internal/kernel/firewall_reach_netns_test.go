@@ -87,8 +87,8 @@ var reachEngine = []probe{
 
 func TestFirewallAllowsOnlyIntendedConnections(t *testing.T) {
 	t.Parallel()
-	for _, variant := range tiertest.Size([]string{"", "nft", "legacy"}, []string{"nft"}) {
-		for _, bridgeNF := range bridgeFilters() {
+	for _, variant := range tiertest.Size(t, []string{"", "nft", "legacy"}, []string{"nft"}) {
+		for _, bridgeNF := range bridgeFilters(t) {
 			t.Run(fmt.Sprintf("engine=%s,brnf=%t", variant, bridgeNF), func(t *testing.T) {
 				t.Parallel()
 				w := newWorld(t, bridgeNF)
@@ -222,7 +222,7 @@ func TestFirewallKeepsNeighborsOffHostLoopback(t *testing.T) {
 // bridge, unless that bridge leads to the LAN.
 func TestForwardingGuardDropsTransitTraffic(t *testing.T) {
 	t.Parallel()
-	for _, bridgeNF := range bridgeFilters() {
+	for _, bridgeNF := range bridgeFilters(t) {
 		t.Run(fmt.Sprintf("brnf=%t", bridgeNF), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, bridgeNF)
@@ -274,7 +274,7 @@ func TestForwardingGuardDropsTransitTraffic(t *testing.T) {
 // An endpoint on an existing bridge works while the host's FORWARD chain drops by default.
 func TestEndpointOnExistingBridgePassesForwardDrop(t *testing.T) {
 	t.Parallel()
-	for _, bridgeNF := range bridgeFilters() {
+	for _, bridgeNF := range bridgeFilters(t) {
 		t.Run(fmt.Sprintf("brnf=%t", bridgeNF), func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, bridgeNF)
@@ -456,7 +456,7 @@ func linkLocal(t *testing.T, link string) (a netip.Addr) {
 // Users' rules in DOCKER-USER apply to weft's containers. A RETURN in that chain does not lead to the engine's DROP.
 func TestDockerUserRulesApplyToWeftContainers(t *testing.T) {
 	t.Parallel()
-	for _, variant := range tiertest.Size([]string{"nft", "legacy"}, []string{"legacy"}) {
+	for _, variant := range tiertest.Size(t, []string{"nft", "legacy"}, []string{"legacy"}) {
 		t.Run(variant, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, true)

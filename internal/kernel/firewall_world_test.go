@@ -60,7 +60,10 @@ var nets = []struct {
 }
 
 // bridgeFilters returns the settings of br_netfilter that a test sweeps.
-func bridgeFilters() []bool { return tiertest.Size([]bool{true, false}, []bool{true}) }
+func bridgeFilters(t *testing.T) []bool {
+	t.Helper()
+	return tiertest.Size(t, []bool{true, false}, []bool{true})
+}
 
 func quiet() *logrus.Logger {
 	l := logrus.New()

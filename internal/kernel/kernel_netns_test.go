@@ -100,8 +100,9 @@ func wantState(tb testing.TB, k *Kernel, want datapath.State) {
 
 // inSweep reports whether to run a case of a table test: make test-all runs every case, other runs only those named in
 // short.
-func inSweep(name string, short ...string) bool {
-	return tiertest.All() || slices.Contains(short, name)
+func inSweep(t *testing.T, name string, short ...string) bool {
+	t.Helper()
+	return tiertest.All(t) || slices.Contains(short, name)
 }
 
 func prefix(s string) netip.Prefix     { return netip.MustParsePrefix(s) }
@@ -221,7 +222,7 @@ func TestEnsureRepairsDamagedBridgesAndVeths(t *testing.T) {
 		{"port flags", "bridge link set dev wfb isolated off; bridge link set dev wfc hairpin off", 2},
 		{"veth gone", "ip link del wfa", 1},
 	} {
-		if !inSweep(c.name, "bridge gone", "bridge address replaced", "sysctl", "port flags") {
+		if !inSweep(t, c.name, "bridge gone", "bridge address replaced", "sysctl", "port flags") {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {
@@ -400,7 +401,7 @@ func TestEnsureFailingAtEveryObjectLeavesNothing(t *testing.T) {
 		"socket 1": {how: "tcp4 0.0.0.0:8080", word: "8080/tcp"},
 		"socket 2": {how: "udp6 [::]:5353", word: "5353/udp"},
 	} {
-		if !inSweep(name, "veth 2", "socket 2") {
+		if !inSweep(t, name, "veth 2", "socket 2") {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

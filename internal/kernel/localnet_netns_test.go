@@ -34,7 +34,7 @@ func udpFrame(to, from datapath.MAC, tags int, src, dst netip.Addr) []byte {
 // missing and weft is not running.
 func TestHostLoopbackStaysClosedWithoutNftTable(t *testing.T) {
 	t.Parallel()
-	for _, bridgeNF := range bridgeFilters() {
+	for _, bridgeNF := range bridgeFilters(t) {
 		t.Run(fmt.Sprintf("brnf=%t", bridgeNF), func(t *testing.T) {
 			t.Parallel()
 			localnetClosed(t, newWorld(t, bridgeNF))

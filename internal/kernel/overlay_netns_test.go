@@ -446,7 +446,7 @@ func TestOverlayEnsureRepairsDamage(t *testing.T) {
 		"table of shortcuts": "nft delete table netdev weft",
 		"neighbor ages":      "ip neigh replace 10.7.0.2 lladdr 02:42:00:00:00:02 dev wfb0 nud stale",
 	} {
-		if !inSweep(name, "device gone", "entry elsewhere", "neighbor's MAC", "hook idle") {
+		if !inSweep(t, name, "device gone", "entry elsewhere", "neighbor's MAC", "hook idle") {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -649,7 +649,7 @@ func TestOverlayFailedEnsureLeavesNothing(t *testing.T) {
 		"hook's link":     {f: func(s *datapath.State) { s.Shortcuts[1].Link = "none" }, word: "none"},
 		"element":         {f: func(s *datapath.State) { s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPublished}) }, word: "published"},
 	} {
-		if !inSweep(name, "forward's VTEP", "shortcut's link") {
+		if !inSweep(t, name, "forward's VTEP", "shortcut's link") {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -703,7 +703,7 @@ func TestOverlayHandlesThousandsOfEntries(t *testing.T) {
 	t.Parallel()
 	k, host := newKernel(t)
 	s := overlay(1, false, 1400)
-	n := tiertest.Size(5000, 500)
+	n := tiertest.Size(t, 5000, 500)
 	s.Add(manyForwards(n))
 	start := time.Now()
 	ensure(t, k, s)

@@ -88,7 +88,7 @@ func TestEnsureRepairsHostSubInterface(t *testing.T) {
 		"hardware":      "ip link set wfsnet address 02:00:00:00:00:77",
 		"host's source": "ip addr del 192.0.2.10/24 dev lan0; ip addr add 192.0.2.11/24 dev lan0",
 	} {
-		if !inSweep(name, "gone", "host's source") {
+		if !inSweep(t, name, "gone", "host's source") {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
@@ -238,7 +238,7 @@ func TestMacvlanFailedEnsureLeavesNothing(t *testing.T) {
 		"route":        {f: func(s *datapath.State) { s.Routes[1].Link = "none" }, word: "none"},
 		"element":      {f: func(s *datapath.State) { s.Elements = append(s.Elements, datapath.Element{Set: "nosuch"}) }, word: "nosuch"},
 	} {
-		if !inSweep(name, "route") {
+		if !inSweep(t, name, "route") {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

@@ -169,7 +169,7 @@ func TestRateLimitsApplyPerContainer(t *testing.T) {
 	k, host := newKernel(t)
 	s := bridgeWithContainers(8)
 	var list []stream
-	for i, bits := range tiertest.Size([]uint64{1e6, 10e6, 100e6, 500e6}, []uint64{1e6, 10e6, 100e6}) {
+	for i, bits := range tiertest.Size(t, []uint64{1e6, 10e6, 100e6, 500e6}, []uint64{1e6, 10e6, 100e6}) {
 		n := i + 1
 		link := fmt.Sprintf("wfv%d", n)
 		s.Shapers = append(s.Shapers, shaperOf(link, false, bits), shaperOf(link, true, bits))

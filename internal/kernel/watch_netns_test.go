@@ -82,7 +82,7 @@ func TestWatchReportsDeletedFirewallRules(t *testing.T) {
 		{"table deleted", "delete table inet weft", true},
 		{"ruleset flushed", "flush ruleset", true},
 	} {
-		if !inSweep(x.name, "another table", "chain FORWARD flushed", "rule added", "ruleset flushed") {
+		if !inSweep(t, x.name, "another table", "chain FORWARD flushed", "rule added", "ruleset flushed") {
 			continue
 		}
 		t.Run(x.name, func(t *testing.T) {
@@ -168,7 +168,7 @@ func TestWatchReportsLossOfRouteSourceAddress(t *testing.T) {
 		{"deleted, IPv6", "", del6, add6},
 		{"added, IPv6", del6, add6, ""},
 	} {
-		if !inSweep(x.name, "at once") {
+		if !inSweep(t, x.name, "at once") {
 			continue
 		}
 		t.Run(x.name, func(t *testing.T) {

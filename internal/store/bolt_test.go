@@ -447,13 +447,13 @@ func TestCorruptFileIsRejectedOrReadConsistently(t *testing.T) {
 		flipped[i] ^= byte(1 + i%255)
 		try(fmt.Sprintf("byte %d", i), flipped)
 	}
-	for i := 0; i < len(good); i += tiertest.Size(13, 257) {
+	for i := 0; i < len(good); i += tiertest.Size(t, 13, 257) {
 		flip(i)
 	}
 	const transactionID = 64 // the offset of the transaction ID in both meta pages, which the loop above skips if its step is large
 	flip(transactionID)
 	flip(os.Getpagesize() + transactionID)
-	for n := 0; n < len(good); n += tiertest.Size(1, 7) * 512 {
+	for n := 0; n < len(good); n += tiertest.Size(t, 1, 7) * 512 {
 		try(fmt.Sprintf("cut at %d", n), good[:n])
 	}
 	t.Logf("%d refused, %d without effect, %d back by one transaction", refused, same, older)

@@ -211,7 +211,7 @@ func TestUnreachableEtcdFailsCallsWithReason(t *testing.T) {
 		`dial tcp 127\.0\.0\.1:\d+: connect: connection refused: context deadline exceeded$`)
 	var e *store.Etcd
 	// The earlier of the two timeouts ends the call. `make test-all` waits for the store's default timeout.
-	for _, limit := range []struct{ caller, store time.Duration }{{shortTimeout, time.Hour}, {time.Hour, tiertest.Size(0, shortTimeout)}} {
+	for _, limit := range []struct{ caller, store time.Duration }{{shortTimeout, time.Hour}, {time.Hour, tiertest.Size(t, 0, shortTimeout)}} {
 		e = openEtcd(t, store.EtcdConfig{Endpoints: endpoints, User: "u", Password: "p", CallTime: limit.store})
 		waittest.For(t, "the reason", func() error {
 			_, err := e.Put(within(t, limit.caller), store.Record{Key: "k"})

@@ -300,7 +300,7 @@ func testSwap(t *testing.T, e *store.Etcd) {
 func testOneWinner(t *testing.T, e *store.Etcd) {
 	t.Helper()
 	const callers = 32
-	keys := tiertest.Size(20, 5)
+	keys := tiertest.Size(t, 20, 5)
 	var mu sync.Mutex
 	won := map[string]int{}
 	var wg sync.WaitGroup
@@ -332,7 +332,7 @@ func testOneWinner(t *testing.T, e *store.Etcd) {
 func testCounter(t *testing.T, e *store.Etcd) {
 	t.Helper()
 	const callers = 8
-	times := tiertest.Size(25, 5)
+	times := tiertest.Size(t, 25, 5)
 	put(t, e, "n", "0", 0)
 	var wg sync.WaitGroup
 	for range callers {

@@ -189,7 +189,7 @@ func (w *world) check() {
 // No two hosts assign the same address, despite crashes, partitions and restores from backups.
 func TestNoAddressIsAssignedTwiceUnderRandomFailures(t *testing.T) {
 	t.Parallel()
-	worlds := tiertest.Size(50, 8)
+	worlds := tiertest.Size(t, 50, 8)
 	if os.Getenv("WEFT_SOAK") != "" {
 		worlds = 500
 	}

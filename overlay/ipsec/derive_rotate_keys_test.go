@@ -205,7 +205,7 @@ func TestKeyRotationLosesNoPackets(t *testing.T) {
 // A deleted SA is recreated with new keys, and no key is ever installed twice.
 func TestDeletedSAIsRecreatedWithNewKeys(t *testing.T) {
 	t.Parallel()
-	for seed := range tiertest.Size[uint64](5, 1) {
+	for seed := range tiertest.Size[uint64](t, 5, 1) {
 		random, now := mathrand.New(mathrand.NewPCG(seed, 2)), time.Now()
 		all := []*host{newHost(t, 1, now), newHost(t, 2, now), newHost(t, 3, now)}
 		converge(&now, all...)

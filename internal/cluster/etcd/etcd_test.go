@@ -178,7 +178,7 @@ func TestEtcdDeliversAdvertisementsToAllHosts(t *testing.T) {
 	last.set(8, 1)
 	waittest.Until(t, "new network", func() bool { return last.sees(8, hosts...) })
 
-	for i := 3; i <= tiertest.Size(202, 22); i++ {
+	for i := 3; i <= tiertest.Size(t, 202, 22); i++ {
 		a.set(7, i)
 		waittest.Until(t, "new endpoint", func() bool {
 			_, ok := b.table.View(7).Forwards[a.mac(i)]

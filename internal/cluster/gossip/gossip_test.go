@@ -447,7 +447,7 @@ func TestGossipSuspendedHostRejoinsAndCatchesUp(t *testing.T) {
 		}
 		return nil
 	})
-	time.Sleep(tiertest.Size(5*time.Second, time.Second)) // give the resumed host's stale suspicions time to spread
+	time.Sleep(tiertest.Size(t, 5*time.Second, time.Second)) // give the resumed host's stale suspicions time to spread
 	waittest.Until(t, "all hosts are reachable", func() bool {
 		return !x.unreachable(y) && !y.unreachable(x) && !x.unreachable(other) && !y.unreachable(other)
 	})

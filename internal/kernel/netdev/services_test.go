@@ -301,7 +301,7 @@ func TestFullFlowMapBlocksOnlyItsOwnContainer(t *testing.T) {
 // The test opens connections (11,000 in make nightly) while tasks are added and removed. No connection to a running
 // task may break.
 func TestServiceConnectionsSurviveScaling(t *testing.T) {
-	each := tiertest.Size(50, 10) // connections per container and round
+	each := tiertest.Size(t, 50, 10) // connections per container and round
 	if os.Getenv("WEFT_NIGHTLY") == "1" {
 		each = 200
 	}

@@ -271,7 +271,7 @@ var firstRule = regexp.MustCompile(`(?m)chain forward \{[^}]*?# handle \d+\n[^\n
 func TestFirewallRepairsDamagedTable(t *testing.T) {
 	t.Parallel()
 	for _, tt := range damages {
-		if !tiertest.All() && !slices.Contains([]string{"flush ruleset", "replace rule", "delete element"}, tt.name) {
+		if !tiertest.All(t) && !slices.Contains([]string{"flush ruleset", "replace rule", "delete element"}, tt.name) {
 			continue
 		}
 		t.Run(tt.name, func(t *testing.T) {
@@ -333,7 +333,7 @@ func TestFirewallRepairsUnnoticedDamageOnChange(t *testing.T) {
 	extra := datapath.Element{Set: datapath.SetBridges, Link: "new"}
 	table := "nft add table inet weft"
 	all := []string{"flush ruleset", `delete element inet weft bridges { "wf0123456789ab" }`}
-	for _, do := range tiertest.Size(all, all[:1]) {
+	for _, do := range tiertest.Size(t, all, all[:1]) {
 		t.Run(do, func(t *testing.T) {
 			f, ns := newFirewall(t)
 			els := sample()
@@ -539,7 +539,7 @@ func portElements(n int) []datapath.Element {
 func TestFirewallHandlesThousandsOfElements(t *testing.T) {
 	t.Parallel()
 	f, ns := newFirewall(t)
-	els := portElements(tiertest.Size(10000, 2*nftChunk+1))
+	els := portElements(tiertest.Size(t, 10000, 2*nftChunk+1))
 	for range 2 {
 		start := time.Now()
 		mustAdd(t, f, els...)

@@ -77,7 +77,7 @@ func TestRulesDependOnlyOnCurrentElements(t *testing.T) {
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	mustAdd(t, f, plainBridge...)
-	for range tiertest.Size(60, 10) {
+	for range tiertest.Size(t, 60, 10) {
 		var add, remove []datapath.Element
 		for _, set := range sets {
 			if random.IntN(5) == 0 {

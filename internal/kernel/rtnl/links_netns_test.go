@@ -118,7 +118,7 @@ func removeTogether(tb testing.TB, k *Links, veths []datapath.Veth) time.Duratio
 // or from one. The test measures no times.
 func TestParallelRemoveDeletesAllLinks(t *testing.T) {
 	k, _ := openLinks(t)
-	s := pairs(tiertest.Size(200, 2*deleters))
+	s := pairs(tiertest.Size(t, 200, 2*deleters))
 	for _, f := range []func(testing.TB, *Links, []datapath.Veth) time.Duration{removeConcurrently, removeTogether} {
 		ensureLinks(t, k, s)
 		sameLinks(t, k, s)
@@ -273,7 +273,7 @@ func TestOwnedIsCompleteWhileLinksChange(t *testing.T) {
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for range tiertest.Size(40, 10) {
+	for range tiertest.Size(t, 40, 10) {
 		wg.Go(func() {
 			if err := churn(); err != nil {
 				t.Errorf("churn: %v", err)

@@ -9,12 +9,29 @@ package tiertest
 import (
 	"errors"
 	"os"
+	"strings"
 	"testing"
 )
 
+// packageDir is the directory of the package under test, in which go test starts the process.
+var packageDir, _ = os.Getwd() // Without it, the list of shortened tests names no package, and its reader fails.
+
 // All reports whether this run includes long tests and whole sweeps.
-func All() bool {
-	return os.Getenv("WEFT_TEST_ALL") == "1" || isNightly()
+//
+// If it does not, and WEFT_SHORTENED names a file, the test and its package's directory are appended to that file. No
+// other test differs between the tiers, so `make unraced` then needs to run only these.
+func All(tb testing.TB) bool {
+	tb.Helper()
+	if os.Getenv("WEFT_TEST_ALL") == "1" || isNightly() {
+		return true
+	}
+	if path := os.Getenv("WEFT_SHORTENED"); path != "" {
+		test, _, _ := strings.Cut(tb.Name(), "/")
+		if err := appendLine(path, test+" "+packageDir); err != nil {
+			tb.Errorf("WEFT_SHORTENED: %v", err)
+		}
+	}
+	return false
 }
 
 func isNightly() bool {
@@ -24,14 +41,15 @@ func isNightly() bool {
 // OnlyAll skips a test unless [All] is true. why is the reason that the skip message gives.
 func OnlyAll(tb testing.TB, why string) {
 	tb.Helper()
-	if !All() {
+	if !All(tb) {
 		tb.Skipf("left to make test-all (WEFT_TEST_ALL=1): %s", why)
 	}
 }
 
 // Size returns the size of a sweep, such as its number of seeds or its cases: all if [All] is true, otherwise short.
-func Size[T any](all, short T) T {
-	if All() {
+func Size[T any](tb testing.TB, all, short T) T {
+	tb.Helper()
+	if All(tb) {
 		return all
 	}
 	return short

@@ -11,16 +11,37 @@ func TestEnvironmentSelectsShortOrFullTestRun(t *testing.T) {
 	for _, name := range variables {
 		t.Setenv(name, "")
 	}
-	if got := Size("all", "short"); got != "short" {
+	if got := Size(t, "all", "short"); got != "short" {
 		t.Errorf("without a variable, the size is %s", got)
 	}
 	for _, name := range variables {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv(name, "1")
-			if got := Size("all", "short"); got != "all" {
+			if got := Size(t, "all", "short"); got != "all" {
 				t.Errorf("the size is %s", got)
 			}
 		})
+	}
+}
+
+func TestShortenedTestsAreListedWithTheirPackage(t *testing.T) {
+	list := filepath.Join(t.TempDir(), "list")
+	t.Setenv("WEFT_SHORTENED", list)
+	t.Setenv("WEFT_NIGHTLY", "")
+	t.Setenv("WEFT_SOAK", "")
+	for _, all := range []string{"0", "1"} {
+		t.Setenv("WEFT_TEST_ALL", all)
+		t.Run("sweep", func(t *testing.T) { Size(t, 2, 1) })
+		t.Run("long", func(t *testing.T) { OnlyAll(t, "slow") })
+	}
+	dir, err := os.Getwd()
+	if err != nil {
+		t.Fatal(err)
+	}
+	line := t.Name() + " " + dir + "\n"
+	got, err := os.ReadFile(list)
+	if err != nil || string(got) != line+line {
+		t.Errorf("the list is %q, want %q twice: %v", got, line, err)
 	}
 }
 

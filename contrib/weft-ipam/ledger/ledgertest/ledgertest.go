@@ -285,7 +285,7 @@ func (x suite) life(s *Site, do func(Call, ipamapi.Request) ipamapi.Answer) (his
 // requests. In the short test tier, it stops after the third request of each call.
 func everyFault(t *testing.T, f func(nth int, lose bool) (hit bool)) {
 	t.Helper()
-	last := tiertest.Size(math.MaxInt, 3)
+	last := tiertest.Size(t, math.MaxInt, 3)
 	nth := 1
 	for ; nth <= last && f(nth, false) && f(nth, true); nth++ {
 		if nth > 50 {

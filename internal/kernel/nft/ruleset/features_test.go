@@ -55,13 +55,14 @@ func TestAllFeaturesSelectEveryChainAndRule(t *testing.T) {
 
 // featureCombinations returns no feature, each one alone and beside plain bridges, all but each one, and random
 // combinations.
-func featureCombinations() []Features {
+func featureCombinations(t *testing.T) []Features {
+	t.Helper()
 	list := []Features{0}
 	for _, row := range featureTable {
 		list = append(list, row.feature, featureBridge|row.feature, AllFeatures&^row.feature)
 	}
 	random := rand.New(rand.NewPCG(1, 2))
-	for range tiertest.Size(500, 20) {
+	for range tiertest.Size(t, 500, 20) {
 		list = append(list, Features(random.Uint32())&AllFeatures)
 	}
 	return list
@@ -80,7 +81,7 @@ func TestSelectedRulesTreatPacketsLikeAllRules(t *testing.T) {
 		for _, c := range full.Chains {
 			hooks[c.Name] = full.Hooks(c.Name)
 		}
-		for _, features := range featureCombinations() {
+		for _, features := range featureCombinations(t) {
 			lean := testTables(rs, features)[i]
 			for _, c := range cases {
 				c = c.Keeping(func(set string) bool { return features.Has(featureByName[set]) })
