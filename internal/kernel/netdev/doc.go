@@ -8,6 +8,9 @@
 //
 // It owns the table netdev weft (weft_NAME for another instance).
 //
+// All six share one reconciler. A manager describes its chains as a chainGroup, and a transaction creates the group,
+// replaces its chains if their type, hook, priority, link or rule comments differ, or deletes it.
+//
 // It caches no kernel state: a change queries only the objects that it affects, by name, so its
 // cost does not depend on their number.
 //
