@@ -38,9 +38,9 @@ NO_SKIPS   := REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1
 ALL        := WEFT_TEST_ALL=1
 
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
-build test test-all: export GOGC := 400
+build quick test test-all: export GOGC := 400
 
-.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-lanes test-all test-all-lanes nightly nightly-lanes valid-lanes everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site guarantees older-engines engine released soak vm old-kernel vm-test boot fuzz lint bench bench-all deps deps-all clean
+.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-lanes test-all test-all-lanes nightly nightly-lanes valid-test-lanes valid-test-all-lanes valid-nightly-lanes quick everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site guarantees older-engines engine released soak vm old-kernel vm-test boot fuzz lint bench bench-all deps deps-all clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 15
@@ -82,11 +82,16 @@ install: root plugin ## install or upgrade weft on this machine; ARGS='--docker-
 run: root plugin ## start Docker if needed, install the plugin, and show two containers on a network (root)
 	hack/run.sh
 
+# Without -shuffle or -count, which would turn Go's cache of test results off. Tests wait a lot, so four run at once.
+quick: ## run the short tests of the packages that a change affects; needs neither root nor Docker
+	$(GO) test -vet=off -p 4 -parallel 4 ./...
+
 # make test, make test-all and make nightly each run a list of targets, their lanes. LANES selects some of them. On
 # GitHub, each lane is a job.
 LANES = $(ALL_LANES)
 
-valid-lanes: # among the first prerequisites, so that nothing is built in vain
+# Among the first prerequisites, so that nothing is built in vain. A target for each list, because make runs each once.
+valid-test-lanes valid-test-all-lanes valid-nightly-lanes:
 	@if [ -z '$(strip $(LANES))' ] || [ -n '$(filter-out $(ALL_LANES),$(LANES))' ]; then
 		echo "LANES=$(LANES): not a list of lanes; choose from $(ALL_LANES)" >&2
 		exit 2
@@ -97,10 +102,10 @@ TEST_ENGINE := everyday
 TEST_BESIDE := unit
 test test-lanes: ALL_LANES := $(TEST_ENGINE) $(TEST_BESIDE)
 
-test-lanes: valid-lanes ## list the targets that make test runs
+test-lanes: valid-test-lanes ## list the targets that make test runs
 	@echo $(LANES)
 
-test: root valid-lanes deps plugin ## run the short tests, and the basic end-to-end tests with the local Docker (root, Debian)
+test: root valid-test-lanes deps plugin ## run the short tests, and the basic end-to-end tests with the local Docker (root, Debian)
 	hack/lanes.sh '$(filter $(LANES),$(TEST_ENGINE))' '$(filter $(LANES),$(TEST_BESIDE))'
 
 # The three lists run side by side.
@@ -109,12 +114,12 @@ TEST_ALL_LONG   := vm old-kernel unraced race
 TEST_ALL_REST   := daemon older-engines release-test lint
 test-all test-all-lanes: ALL_LANES := $(TEST_ALL_ENGINE) $(TEST_ALL_LONG) $(TEST_ALL_REST)
 
-test-all-lanes: valid-lanes ## list the targets that make test-all runs
+test-all-lanes: valid-test-all-lanes ## list the targets that make test-all runs
 	@echo $(LANES)
 
 # The engine is built first. Its tests wait a lot, and so should run beside the compilers and the linter, not after them.
-test-all: root valid-lanes deps-all plugin ## run the other checks that a change must pass: end-to-end, long, kernel, race, lint, release (root)
-	hack/engine.sh 29
+test-all: root valid-test-all-lanes deps-all plugin ## run the other checks that a change must pass: end-to-end, long, kernel, race, lint, release (root)
+	$(if $(filter $(LANES),$(TEST_ALL_ENGINE)),hack/engine.sh 29)
 	hack/lanes.sh '$(filter $(LANES),$(TEST_ALL_ENGINE))' '$(filter $(LANES),$(TEST_ALL_LONG))' '$(filter $(LANES),$(TEST_ALL_REST))'
 
 # The first two lists run side by side. The third follows, with the machine to itself. On GitHub, each lane must end
@@ -124,7 +129,7 @@ NIGHTLY_BESIDE  := vm old-kernel unraced race daemon unprivileged lint release-t
 NIGHTLY_ALONE   := vm-test boot e2e-site guarantees fuzz soak bench bench-all
 nightly nightly-lanes: ALL_LANES := $(NIGHTLY_ENGINES) $(NIGHTLY_BESIDE) $(NIGHTLY_ALONE)
 
-nightly-lanes: valid-lanes ## list the targets that make nightly runs
+nightly-lanes: valid-nightly-lanes ## list the targets that make nightly runs
 	@echo $(LANES)
 
 nightly: root nightly-lanes deps-all plugin ## run all tests on four Docker versions, fuzzing and benchmarks; LANES='vm fuzz' selects some (root)
@@ -152,7 +157,7 @@ older-engines: ## run the end-to-end tests marked //tier:older-engines with Dock
 	$(e2e_tier)
 
 unit: ## run go test ./..., and fail if a test lacks root or a program (root)
-	$(if $(SHORTENED),: >'$(SHORTENED)')
+	$(if $(SHORTENED),install -D -m 644 /dev/null '$(SHORTENED)')
 	WEFT_SHORTENED='$(abspath $(SHORTENED))' $(NO_SKIPS) $(GO) test -vet=off -shuffle=on -p 4 -timeout 20m ./...
 
 unprivileged: ## run go test ./... as the user nobody
