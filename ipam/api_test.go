@@ -160,7 +160,7 @@ func TestErrorsSayWhatToDo(t *testing.T) {
 		"pool local 10.9.0.0/24 dhcp=a hostname.web=cam.lan":           "and no domain",
 		"pool local 10.9.0.0/24 dhcp=a register_dns=maybe":             "choose true or false",
 		"pool local 10.9.0.0/24 dhcp=a dhcp_timeout=30s":               "choose 1s to 9s",
-		"pool local 10.9.0.0/24 dhcp=a dhcp_timeout.web=3s":            "write dhcp_timeout=3s",
+		"pool local 10.9.0.0/24 dhcp=a dhcp_timeout.web=3s":            "write it as dhcp_timeout, without a container's name",
 		"pool local 10.9.0.0/24 dhcp=a dhcp_timout=3s":                 `did you mean "dhcp_timeout"?`,
 		"pool local 10.9.0.0/24 dhcp_fallback=refuse":                  "add dhcp=INTERFACE",
 		"pool local 10.9.0.0/24 dhcp=a dhcp_fallback=link-local":       "choose refuse, or a range that the server leaves alone, as 192.168.1.240/28",

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/input/inputtest"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/testutil/compattest"
 )
@@ -22,7 +23,7 @@ var caseSensitive = []string{
 }
 
 // passedOn has the endpoint options that the driver passes on byte for byte.
-var passedOn = []string{"client_id", "hostname", "register_dns", "vendor_class", "server.security_groups", plugin.OptionIfName}
+var passedOn = append(optionspec.EndpointDHCPNames(), "server.security_groups", plugin.OptionIfName)
 
 // parseAsNew parses one option as for a new network.
 func parseAsNew(mode, key, value string) (record.Network, error) {

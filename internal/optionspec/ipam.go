@@ -18,10 +18,12 @@ func IPAMNames() []string {
 	return names
 }
 
-// DHCPOption is an option of weft's DHCP client. Every entry must set both fields.
+// DHCPOption is an option of weft's DHCP client. Every entry must set Name and Scope.
 type DHCPOption struct {
 	Name  string
 	Scope Scope
+	// FreeText is set if the server gets the value byte for byte, with any space around it. Users are warned of such space.
+	FreeText bool
 }
 
 // Scope says where a DHCP option belongs.
@@ -36,10 +38,10 @@ const (
 // DHCPOptions has the options that need a network with --ipam-opt dhcp, and say how its leases are requested.
 var DHCPOptions = []DHCPOption{
 	{Name: "dhcp_timeout", Scope: WholeNetwork},
-	{Name: "client_id", Scope: EachContainer},
+	{Name: "client_id", Scope: EachContainer, FreeText: true},
 	{Name: "hostname", Scope: EachContainer},
 	{Name: "register_dns", Scope: EachContainer},
-	{Name: "vendor_class", Scope: EachContainer},
+	{Name: "vendor_class", Scope: EachContainer, FreeText: true},
 }
 
 // FindDHCPOption returns the entry with exactly this name.

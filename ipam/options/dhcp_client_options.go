@@ -197,7 +197,7 @@ func (o *Pool) setDHCPOption(key, value string) (bool, error) {
 	}
 	if one {
 		if declared.Scope == optionspec.WholeNetwork {
-			return true, fmt.Errorf("applies to the whole network; write %s=%s", key, Clip(value))
+			return true, fmt.Errorf("applies to the whole network; write it as %s, without a container's name", key)
 		}
 		if err := book.CheckName(name); err != nil {
 			return true, err

@@ -69,7 +69,7 @@ func misreadClientOption(key, value string) error {
 	if keyword, ok := clientKeyword(key, value); ok && keyword != value {
 		return fmt.Errorf("%q is sent as text; for the keyword, write %s", value, keyword)
 	}
-	if (key == "client_id" || key == "vendor_class") && value != strings.TrimSpace(value) {
+	if o, _ := optionspec.FindDHCPOption(key); o.FreeText && value != strings.TrimSpace(value) {
 		return errors.New("the space around the value is sent too; remove it")
 	}
 	if key != "client_id" || !hexLike.MatchString(value) {

@@ -3,7 +3,6 @@ package options
 import (
 	"maps"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 
@@ -60,7 +59,7 @@ func TestEveryIPAMOptionAcceptsAlternativeSpellings(t *testing.T) {
 				t.Errorf("%s=%q is recorded as %q", key, spelling, got.Options.Raw)
 			}
 			got.Options.Raw = nil
-			text := slices.Contains([]string{"client_id.db", "hostname.db", "vendor_class"}, key)
+			text := s.kind == inputtest.Plain && isDHCPOption(key) || key == "client_id.db" || key == "hostname.db"
 			if err != nil || !reflect.DeepEqual(got, want) && (!text || len(Misreads(typed, "h1")) == 0) {
 				t.Errorf("%s=%q: got %+v, %v, want %+v", key, spelling, got, err, want)
 			}
