@@ -17,6 +17,8 @@ import (
 )
 
 const (
+	readmePage  = "../README.md"
+	tourPage    = "../docs/getting-started.md"
 	welcomePage = "Welcome to nginx!"
 	shopProject = `services:
   web: {image: nginx, ports: ["8081:80"]}
@@ -35,7 +37,7 @@ func TestReadmeCommandsAreTested(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	blocks := commandBlocks(t, "../README.md")
+	blocks := commandBlocks(t, readmePage)
 	blocks = slices.DeleteFunc(blocks, func(block string) bool { return !needsClone(block) })
 	if len(blocks) == 0 {
 		t.Fatal("the README has no commands for a clone")
@@ -51,39 +53,16 @@ func TestReadmeCommandsAreTested(t *testing.T) {
 	}
 }
 
-// TestGettingStartedCommandsWork follows the tour. On the way, it types the README's blocks that need neither a clone
-// nor a registry.
+// TestGettingStartedCommandsWork follows the README and then the tour, whose last section removes the examples of both.
 func TestGettingStartedCommandsWork(t *testing.T) {
 	t.Parallel()
-	r := newPageReader(t, "../docs/getting-started.md")
-	readme := &pageReader{t: t, one: r.one, two: r.two, blocks: commandBlocks(t, "../README.md")}
-	readme.blocks = slices.DeleteFunc(readme.blocks, func(block string) bool { return needsClone(block) || needsRegistry(block) })
-	r.types("weft install", r.one, r.two)
-	listed := r.types(readme.next("--lan"), r.one) // The tour repeats this block.
-	address := r.one.PlaceOf(t, "web", "lan").IPAddress
-	r.wantText(listed, address)
-	r.wantPageOnLAN(address)
-	r.wantText(r.types("weft explain", r.one), "host reaches web:80")
+	r := followReadmeAndTour(t)
 
-	r.types("weft set METRICS", r.one)
-	r.wantText(r.one.Net(t, "curl", "-fsS", "--noproxy", "*", "http://localhost:9793"), "<title>")
-
-	r.installsCompose()
-	readme.runsReadmeProject()
-	readme.connectsReadmeHosts()
-	readme.wantNoBlockLeft()
-	wantOnlyAnnouncedWarning(t, "../README.md", r.one, r.two)
-
-	r.startsProject()
-	r.types("weft migrate", r.one)
-	r.wantProjectOn(harness.Driver)
-	wantOnlyAnnouncedWarning(t, "../docs/getting-started.md", r.one, r.two)
-	r.types("--undo", r.one)
-	r.wantProjectOn("bridge")
-
-	r.one.Must(t, "rm", "-f", "db")
-	runScript(t, r.two, "docker network rm blue; weft uninstall --all")
-	r.one.Must(t, "network", "rm", "blue")
+	runScript(t, r.one, "cd first\n"+r.next("docker compose down"))
+	removeOverlay := r.next("docker network rm blue")
+	runScript(t, r.one, removeOverlay)
+	_, onSecondHost := cutLastCommand(removeOverlay)
+	runScript(t, r.two, onSecondHost+"; weft uninstall --all")
 	r.types("weft uninstall", r.one)
 	for _, e := range []*harness.Engine{r.one, r.two} {
 		if left := e.Must(t, "plugin", "ls", "-q"); left != "" {
@@ -93,18 +72,55 @@ func TestGettingStartedCommandsWork(t *testing.T) {
 	r.wantNoBlockLeft()
 }
 
+// followReadmeAndTour types the README's blocks that need neither a clone nor a registry, and then the tour up to its
+// clean-up. It returns the reader of the tour.
+func followReadmeAndTour(t *testing.T) *pageReader {
+	t.Helper()
+	r := newPageReader(t, tourPage)
+	r.types("weft install", r.one, r.two) // The hosts have no clone, so the tour's bundle replaces make install.
+	r.installsCompose()
+
+	readme := &pageReader{t: t, one: r.one, two: r.two, router: r.router, blocks: commandBlocks(t, readmePage)}
+	readme.blocks = slices.DeleteFunc(readme.blocks, func(block string) bool { return needsClone(block) || needsRegistry(block) })
+	readme.types("--lan", r.one)
+	readme.wantPageOnLAN(r.one.PlaceOf(t, "web", "lan").IPAddress)
+	readme.requestsPageByName()
+	readme.runsReadmeProject()
+	readme.connectsReadmeHosts()
+	readme.wantNoBlockLeft()
+	wantOnlyAnnouncedWarning(t, readmePage, r.one, r.two)
+
+	listed := r.types("--lan", r.one)
+	address := r.one.PlaceOf(t, "demo", "lan").IPAddress
+	r.wantText(listed, address)
+	r.wantPageOnLAN(address)
+	r.wantText(r.types("weft explain", r.one), "host reaches demo:80")
+
+	r.types("weft set METRICS", r.one)
+	r.wantText(r.one.Net(t, "curl", "-fsS", "--noproxy", "*", "http://localhost:9793"), "<title>")
+
+	r.startsProject()
+	r.types("weft migrate", r.one)
+	r.wantProjectOn(harness.Driver)
+	wantOnlyAnnouncedWarning(t, tourPage, r.one, r.two)
+	r.types("--undo", r.one)
+	r.wantProjectOn("bridge")
+	return r
+}
+
 // pageReader follows a page from top to bottom, on two hosts without weft and a LAN with a DHCP server.
 type pageReader struct {
 	t        *testing.T
 	one, two *harness.Engine
+	router   *harness.Dnsmasq
 	blocks   []string // the command blocks that have not been run
 	token    string   // the value of the page's TOKEN
 }
 
 func newPageReader(t *testing.T, page string) *pageReader {
 	t.Helper()
-	all := newReaderHosts(t, 2)
-	r := &pageReader{t: t, one: all[0], two: all[1], blocks: commandBlocks(t, page)}
+	all, router := newReaderHosts(t, 2)
+	r := &pageReader{t: t, one: all[0], two: all[1], router: router, blocks: commandBlocks(t, page)}
 	bundle := packBundle(t, r.one, harness.Suite.Bundle, release.Version)
 	for _, e := range all {
 		runScript(t, e, "ln "+bundle+" .")
@@ -113,21 +129,17 @@ func newPageReader(t *testing.T, page string) *pageReader {
 }
 
 // newReaderHosts returns hosts without weft, on a LAN with a DHCP server. They have the images that the pages use.
-func newReaderHosts(t *testing.T, n int) harness.Members {
+func newReaderHosts(t *testing.T, n int) (harness.Members, *harness.Dnsmasq) {
 	t.Helper()
 	harness.NeedPlugin(t)
 	all := harness.NewMembers(t, n)
-	all[0].LAN.DHCPHost(t)
+	router := all[0].LAN.DHCPHost(t)
 	for _, e := range all {
 		e.Must(t, "plugin", "rm", harness.PluginName) // The engine's prepared data root has it.
 		e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
-		// No registry is reachable, so busybox's web server stands in for nginx.
-		runScript(t, e, `mkdir -p image/bin; cd image; cp /bin/busybox bin/wget; ln bin/wget bin/httpd; ln bin/wget bin/ping
-			echo '`+welcomePage+`' >index.html
-			tar -c . | docker import - busybox
-			tar -c . | docker import --change 'CMD ["httpd","-f"]' - nginx`)
+		runScript(t, e, webAppImage+"\ntar -c . | docker import - busybox")
 	}
-	return all
+	return all, router
 }
 
 // commandBlocks returns a page's code blocks, except those marked as text, which show output.
@@ -195,7 +207,47 @@ func (r *pageReader) typesAndRetries(with string, e *harness.Engine, want string
 	})
 }
 
-// runsReadmeProject starts the README's Compose file, checks it, and removes the project.
+// requestsPageByName types the README's request for web.lan on the LAN's client. Meanwhile, the router is that
+// client's DNS server, and serves the names of its leases. Before Docker 29, the README says that it has none.
+func (r *pageReader) requestsPageByName() {
+	t := r.t
+	t.Helper()
+	request := r.next("http://web.lan")
+	if harness.Suite.Version.Major < 29 {
+		leases, err := os.ReadFile(r.router.File("leases"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if slices.Contains(strings.Fields(string(leases)), "web") {
+			t.Errorf("the router knows the name web, although the README says that it does not:\n%s", leases)
+		}
+		return
+	}
+	restartRouter := func(args []string) {
+		r.router.Shutdown()
+		r.router.Args = args
+		r.router.Start(t)
+	}
+	client := r.one.LAN.Client
+	withoutDNS := r.router.Args
+	withDNS := slices.DeleteFunc(slices.Clone(withoutDNS), func(arg string) bool { return arg == "--port=0" })
+	client.Net(t, "ip", "address", "add", harness.NameServer+"/32", "dev", "lan0")
+	restartRouter(append(withDNS, "--no-resolv", "--no-hosts", "--domain=lan", "--local=/lan/"))
+
+	args := append(strings.Fields(request), "-fsS", "--noproxy", "*", "--max-time", "5", "--write-out", "from %{remote_ip}.")
+	var page string
+	waittest.For(t, "the LAN reaches web by its name", func() (err error) {
+		page, err = harness.Output(client.Inside(args...))
+		return err
+	})
+	r.wantText(page, welcomePage)
+	r.wantText(page, "from "+r.one.Address(t, "web", "lan")+".")
+
+	restartRouter(withoutDNS) // The provider in the guide to a VPN needs port 53 of the same machine.
+	client.Net(t, "ip", "address", "del", harness.NameServer+"/32", "dev", "lan0")
+}
+
+// runsReadmeProject starts the README's Compose file in the directory first, and checks it.
 func (r *pageReader) runsReadmeProject() {
 	t := r.t
 	t.Helper()
@@ -206,8 +258,6 @@ func (r *pageReader) runsReadmeProject() {
 		_, err := r.one.Docker("exec", "app", "wget", "-qO-", "http://cache")
 		return err
 	})
-	wantOnlyAnnouncedWarning(t, "../README.md", r.one)
-	runScript(t, r.one, "cd first; docker compose down -t 0")
 }
 
 // connectsReadmeHosts types the README's blocks for two hosts.

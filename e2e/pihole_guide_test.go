@@ -14,15 +14,14 @@ import (
 
 const piholeGuide = "../docs/guides/pihole.md"
 
-// piholeImages builds the guide's images, because no registry is reachable. dnsmasq stands in for Pi-hole: it too
+// piholeImage builds the guide's image, because no registry is reachable. dnsmasq stands in for Pi-hole: it too
 // answers only its own subnet, and resolves pi.hole to its own address.
-const piholeImages = `mkdir -p image/bin image/etc; cd image
+const piholeImage = `mkdir -p pihole-image/bin pihole-image/etc; cd pihole-image
 	cp /bin/busybox "$(command -v dnsmasq)" bin
 	cp --parents $(ldd bin/dnsmasq | grep -o '/[^ ]*') .
 	echo root:x:0:0::/: >etc/passwd
 	printf '%s\n' user=root pid-file no-resolv local-service local=/hole/ interface-name=pi.hole,eth0/4 >etc/dnsmasq.conf
-	tar -c . | docker import --change 'CMD ["dnsmasq","--keep-in-foreground"]' - pihole/pihole:latest
-	docker tag ` + harness.Image + ` nginx`
+	tar -c . | docker import --change 'CMD ["dnsmasq","--keep-in-foreground"]' - pihole/pihole:latest`
 
 // dockerGroupShell runs commands as a user who may use Docker's socket, and with sudo as root. The capability lets the
 // user enter the test's directories.
@@ -30,11 +29,19 @@ const dockerGroupShell = `chgrp 65534 "${DOCKER_HOST#unix://}"
 	member="setpriv --reuid=65534 --regid=65534 --clear-groups --inh-caps=+dac_read_search --ambient-caps=+dac_read_search"
 	weft() { $member "$0" "$@"; }
 	sudo() { member= "$@"; }
-	if ! docker compose version >/dev/null 2>&1; then docker() { shift; docker-compose "$@"; }; fi
+	if ! docker compose version >/dev/null 2>&1; then
+		docker() { if [ "$1" = compose ]; then docker-compose "${@:2}"; else command docker "$@"; fi; }
+	fi
 	`
 
 // toTestLAN puts the test's subnet and interface into the text of a page.
 var toTestLAN = strings.NewReplacer("192.168.1.", "198.51.100.", "eth0", "lan0").Replace
+
+// lanAddressOf returns a host's first IPv4 address on the LAN.
+func lanAddressOf(e *harness.Engine) string {
+	address, _, _ := strings.Cut(e.Addrs[0], "/")
+	return address
+}
 
 // groupMember is a member of the group docker, in the directory of a project.
 type groupMember struct {
@@ -60,42 +67,31 @@ func (m groupMember) types(commands string) string {
 func TestPiholeGuideCommandsWork(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "the guide to Pi-hole")
-	e, _ := newSwitchedHost(t)
+	e := newWebAppHost(t)
 	m := groupMember{composeProjectOn(t, e, "home-lab"), t}
-	r := &pageReader{t: t, blocks: commandBlocks(t, piholeGuide)}
-	runScript(t, e, piholeImages)
+	r := &pageReader{t: t}
 
 	out, _ := m.tries("weft network create lan --lan")
 	r.wantText(out, "no DHCP server answered on lan0")
 	router := e.LAN.DHCPHost(t)
 	const settings = "{{json .IPAM}} {{json .Options}}"
-	m.types("sudo weft network create lan --lan")
-	ofRoot := e.Must(t, "network", "inspect", "-f", settings, "lan")
+	m.types("weft network create lan --lan")
+	withoutSudo := e.Must(t, "network", "inspect", "-f", settings, "lan")
 	e.Must(t, "network", "rm", "lan")
 
-	r.wantText(stableWords(m.types(toTestLAN(r.next("--lan")))), stableWords(piholeOutput(t, "is static")))
-	r.wantText(e.Must(t, "network", "inspect", "-f", settings, "lan"), ofRoot)
-	m.write(t, "compose.yaml", toTestLAN(r.next("services:")))
-	listed := m.types(r.next("compose up"))
-	web := e.Address(t, "web", "lan")
-	router.Has(t, web)
-	for row := range strings.Lines(piholeOutput(t, "NETWORKS")) { // Compose creates the containers in any order.
-		r.wantText(stableWords(listed), strings.ReplaceAll(stableWords(row), "198.51.100.146", web))
-	}
-	lookup := strings.Fields("busybox " + toTestLAN(r.next("nslookup")))
-	r.wantNoBlockLeft()
-	wantPiholeAnswers(t, e, lookup)
-	wantOnlyAnnouncedWarning(t, piholeGuide, e)
+	lookup := m.followsPiholeGuide(router)
+	r.wantText(e.Must(t, "network", "inspect", "-f", settings, "lan"), withoutSudo)
 
 	err := e.TryRun("router", "--network", "lan", "--ip", harness.Client4)
 	r.wantText(fmt.Sprint(err), "is the gateway")
 	e.Must(t, "rm", "-f", "router")
 
 	if harness.Suite.Version.Major < 29 {
-		m.types("sudo weft address pin web --yes")
+		m.types("sudo weft address pin wiki --yes")
 	}
 	router.Stop()
 	m.types("docker compose up -d --force-recreate pihole")
+	m.types("docker compose restart wiki")
 	wantPiholeAnswers(t, e, lookup)
 	router.Start(t)
 	m.types("docker compose down -v")
@@ -103,6 +99,28 @@ func TestPiholeGuideCommandsWork(t *testing.T) {
 
 	m.followsRefusalsOfLANNetworks(r)
 	e.CheckClean(t)
+}
+
+// followsPiholeGuide types the guide's blocks on a host that has the image nginx. It returns the guide's DNS query.
+func (m groupMember) followsPiholeGuide(router *harness.Dnsmasq) (lookup []string) {
+	t, e := m.t, m.e
+	t.Helper()
+	r := &pageReader{t: t, blocks: commandBlocks(t, piholeGuide)}
+	runScript(t, e, piholeImage)
+
+	r.wantText(stableWords(m.types(toTestLAN(r.next("--lan")))), stableWords(piholeOutput(t, "is static")))
+	m.write(t, "compose.yaml", toTestLAN(r.next("services:")))
+	listed := m.types(r.next("compose up"))
+	wiki := e.Address(t, "wiki", "lan")
+	router.Has(t, wiki)
+	for row := range strings.Lines(piholeOutput(t, "NETWORKS")) { // Compose creates the containers in any order.
+		r.wantText(stableWords(listed), strings.ReplaceAll(stableWords(row), "198.51.100.146", wiki))
+	}
+	lookup = strings.Fields("busybox " + toTestLAN(r.next("nslookup")))
+	r.wantNoBlockLeft()
+	wantPiholeAnswers(t, e, lookup)
+	wantOnlyAnnouncedWarning(t, piholeGuide, e)
+	return lookup
 }
 
 // followsRefusalsOfLANNetworks tries to let Compose create the network. The last file gets no leases.
@@ -127,7 +145,7 @@ func wantPiholeAnswers(t *testing.T, e *harness.Engine, lookup []string) {
 	for who, query := range map[string]func() (string, error){
 		"the LAN":  func() (string, error) { return harness.Output(e.LAN.Client.InNet(lookup...)) },
 		"the host": func() (string, error) { return harness.Output(e.InNet(lookup...)) },
-		"the app":  func() (string, error) { return e.Docker("exec", "web", "busybox", "nslookup", "pi.hole") },
+		"the app":  func() (string, error) { return e.Docker("exec", "wiki", "busybox", "nslookup", "pi.hole") },
 	} {
 		waittest.For(t, "Pi-hole answers "+who, func() error {
 			out, err := query()

@@ -18,7 +18,8 @@ func needsRegistry(block string) bool {
 
 func TestReadmeLeadsFromRegistryToSwarmService(t *testing.T) {
 	t.Parallel()
-	e := newReaderHosts(t, 1)[0]
+	hosts, _ := newReaderHosts(t, 1)
+	e := hosts[0]
 	registry := startRegistry(t, e.Machine, "127.0.0.1:5000")
 	pushPlugin(t, e, registry+"/weft:"+release.Version, harness.Suite.Bundle)
 	// A swarm pulls a task's image, unless that is given by its ID.
@@ -29,7 +30,7 @@ func TestReadmeLeadsFromRegistryToSwarmService(t *testing.T) {
 	}
 	local := strings.NewReplacer("REGISTRY", registry, "/var/run/docker.sock", e.Socket(), "nginx", service)
 	r := &pageReader{t: t, one: e}
-	for _, block := range commandBlocks(t, "../README.md") {
+	for _, block := range commandBlocks(t, readmePage) {
 		if needsRegistry(block) {
 			r.blocks = append(r.blocks, local.Replace(block))
 		}
@@ -37,7 +38,7 @@ func TestReadmeLeadsFromRegistryToSwarmService(t *testing.T) {
 
 	r.types("--alias weft ", e)
 	r.wantText(runScript(t, e, installHost{e}.busEnv()+" weft install"), "already installed")
-	runScript(t, e, harness.CodeBlock(t, "../README.md", "--lan"))
+	runScript(t, e, harness.CodeBlock(t, readmePage, "--lan"))
 	r.wantPageOnLAN(e.PlaceOf(t, "web", "lan").IPAddress)
 
 	r.types("--alias weft-swarm", e)
@@ -47,7 +48,7 @@ func TestReadmeLeadsFromRegistryToSwarmService(t *testing.T) {
 
 	e.Must(t, "service", "rm", "hello")
 	e.Must(t, "rm", "-f", "web")
-	harness.Members{e}.Empty(t)
+	hosts.Empty(t)
 	removeSoon(t, e, "green")
 	removeSoon(t, e, "lan")
 	e.Must(t, "swarm", "leave", "--force")

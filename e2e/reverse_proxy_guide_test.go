@@ -16,7 +16,8 @@ const reverseProxyGuide = "../docs/guides/reverse-proxy.md"
 // webAppImage builds a stand-in for nginx from busybox, because no registry is reachable. Its page /cgi-bin/client
 // shows the header X-Forwarded-For.
 const webAppImage = `mkdir -p image/bin image/cgi-bin; cd image
-	cp /bin/busybox bin/sh; ln bin/sh bin/httpd
+	cp /bin/busybox bin
+	for program in sh httpd ping wget; do ln bin/busybox bin/$program; done
 	echo '<title>` + welcomePage + `</title>' >index.html
 	printf '%s\n' '#!/bin/sh' 'printf "Content-Type: text/plain\r\n\r\nclient=$HTTP_X_FORWARDED_FOR;"' >cgi-bin/client
 	chmod +x cgi-bin/client
@@ -25,37 +26,45 @@ const webAppImage = `mkdir -p image/bin image/cgi-bin; cd image
 // guideProxy describes the image that the test builds around a real proxy.
 type guideProxy struct{ name, image, entrypoint string }
 
+var (
+	caddyProxy   = guideProxy{"caddy", "caddy:2", `["/caddy","run","--config","/etc/caddy/Caddyfile"]`}
+	traefikProxy = guideProxy{"traefik", "traefik:v3", `["/traefik","--global.checknewversion=false","--global.sendanonymoususage=false"]`}
+)
+
 // TestReverseProxyGuideCommandsWork follows the guide once with each proxy. Neither contacts a server: both sign their
 // own certificates, and Traefik's image turns off its check for updates.
 func TestReverseProxyGuideCommandsWork(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "the guide to a reverse proxy")
-	for _, proxy := range []guideProxy{
-		{"caddy", "caddy:2", `["/caddy","run","--config","/etc/caddy/Caddyfile"]`},
-		{"traefik", "traefik:v3", `["/traefik","--global.checknewversion=false","--global.sendanonymoususage=false"]`},
-	} {
-		t.Run(proxy.name, func(t *testing.T) { followReverseProxyGuide(t, proxy) })
+	for _, proxy := range []guideProxy{caddyProxy, traefikProxy} {
+		t.Run(proxy.name, func(t *testing.T) {
+			e := newWebAppHost(t)
+			e.LAN.DHCPHost(t)
+			m := groupMember{composeProjectOn(t, e, "projects"), t}
+			m.followsReverseProxyGuide(proxy)
+			m.types("docker compose -f proxy/compose.yaml down -v; docker compose -f blog/compose.yaml down")
+			e.Must(t, "network", "rm", "proxy", "lan")
+			e.CheckClean(t)
+		})
 	}
 }
 
-func followReverseProxyGuide(t *testing.T, proxy guideProxy) {
+// followsReverseProxyGuide types the guide's blocks on a host that has the image nginx.
+func (m groupMember) followsReverseProxyGuide(proxy guideProxy) {
+	t, e := m.t, m.e
 	t.Helper()
-	e, _ := newSwitchedHost(t)
-	e.LAN.DHCPHost(t)
-	runScript(t, e, webAppImage)
 	e.Must(t, "import", "-c", "ENTRYPOINT "+proxy.entrypoint, "-c", "ENV XDG_DATA_HOME=/data", programArchive(t, proxy.name), proxy.image)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(e.Docker("logs", "--tail", "20", "proxy"))
 		}
 	})
-	m := groupMember{composeProjectOn(t, e, "projects"), t}
 	r := &pageReader{t: t, blocks: commandBlocks(t, reverseProxyGuide)}
 
 	m.types(r.next("weft network create proxy"))
 	app := r.next("image: nginx")
-	m.write(t, "app/compose.yaml", app)
-	startApp := r.next("app/compose.yaml up")
+	m.write(t, "blog/compose.yaml", app)
+	startApp := r.next("blog/compose.yaml up")
 	m.types(startApp)
 
 	m.write(t, "proxy/Caddyfile", r.next("tls internal"))
@@ -64,7 +73,7 @@ func followReverseProxyGuide(t *testing.T, proxy guideProxy) {
 	files["traefik"] = strings.Replace(r.next("image: traefik"), "/var/run/docker.sock", e.Socket(), 1)
 	m.write(t, "proxy/compose.yaml", files[proxy.name])
 	m.types(r.next("proxy/compose.yaml up"))
-	wantAppBehindProxy(t, e, strings.ReplaceAll(r.next("curl"), "192.168.1.10", harness.Host4))
+	wantAppBehindProxy(t, e, strings.ReplaceAll(r.next("curl"), "192.168.1.10", lanAddressOf(e)))
 	r.wantText(m.types("sudo weft ps"), "443->443")
 	wantNoWarningOfDoctor(t, e)
 
@@ -76,19 +85,18 @@ func followReverseProxyGuide(t *testing.T, proxy guideProxy) {
 	r.wantNoBlockLeft()
 	wantAppBehindProxy(t, e, request)
 	wantNoWarningOfDoctor(t, e)
-	if listed := m.types("sudo weft ps"); strings.Contains(listed, "->") {
-		t.Errorf("the proxy still has ports of the host:\n%s", listed)
+	for row := range strings.Lines(m.types("sudo weft ps")) {
+		if strings.HasPrefix(row, "proxy ") && strings.Contains(row, "->") {
+			t.Errorf("the proxy still has ports of the host: %s", row)
+		}
 	}
 
 	if proxy.name == "traefik" {
-		m.write(t, "app/compose.yaml", strings.Replace(app, "traefik.http.services.", "# ", 1))
+		m.write(t, "blog/compose.yaml", strings.Replace(app, "traefik.http.services.", "# ", 1))
 		m.types(startApp)
 		r.wantText(m.types("sudo weft doctor || true"), "loadbalancer.server.port=80")
 		awaitCurlOutput(t, e.LAN.Client, request, "404 page not found")
 	}
-	m.types("docker compose -f proxy/compose.yaml down -v; docker compose -f app/compose.yaml down")
-	e.Must(t, "network", "rm", "proxy", "lan")
-	e.CheckClean(t)
 }
 
 // wantAppBehindProxy checks the guide's request, the client's address that the app sees, and the redirect to HTTPS.
@@ -99,7 +107,7 @@ func wantAppBehindProxy(t *testing.T, e *harness.Engine, request string) {
 	awaitCurlOutput(t, e.LAN.Client, request, page)
 	awaitCurlOutput(t, e.LAN.Client, strings.TrimSpace(request)+"/cgi-bin/client", "client="+harness.Client4+";")
 	plainHTTP := strings.NewReplacer(":443:", ":80:", "https:", "--include http:").Replace(request)
-	awaitCurlOutput(t, e.LAN.Client, plainHTTP, "Location: https://app.home.arpa/")
+	awaitCurlOutput(t, e.LAN.Client, plainHTTP, "Location: https://blog.home.arpa/")
 }
 
 func awaitCurlOutput(t *testing.T, from *harness.Machine, request, want string) {

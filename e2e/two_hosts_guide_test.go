@@ -25,7 +25,7 @@ func TestTwoHostsGuideCommandsWork(t *testing.T) {
 
 	t.Run("LAN", func(t *testing.T) {
 		all := harness.NewMembers(t, 2)
-		r := newTwoHostsReader(t, all)
+		r := prepareTwoHosts(t, all)
 		r.next("UNDERLAY")
 		r.joinsAndStartsContainers()
 		all.End(t)
@@ -33,7 +33,7 @@ func TestTwoHostsGuideCommandsWork(t *testing.T) {
 	t.Run("tunnel like Tailscale", func(t *testing.T) {
 		all := harness.NewMembers(t, 2)
 		tunnel := newFakeTailnet(t, all)
-		r := newTwoHostsReader(t, all)
+		r := prepareTwoHosts(t, all)
 		r.typesOnBoth(r.next("UNDERLAY"))
 		r.joinsAndStartsContainers()
 
@@ -59,16 +59,22 @@ type twoHostsReader struct {
 	request      string // the page's commands that list the containers and request the site
 }
 
-// newTwoHostsReader installs weft, and takes the page's step for Docker before 29.
+// newTwoHostsReader gives each host a new directory, and the second one the proxy's image.
 func newTwoHostsReader(t *testing.T, all harness.Members) *twoHostsReader {
 	t.Helper()
-	r := &twoHostsReader{
+	all[1].Must(t, "import", "--change", "ENV PATH=/", programArchive(t, "caddy"), "caddy")
+	return &twoHostsReader{
 		pageReader: &pageReader{t: t, blocks: commandBlocks(t, twoHostsGuide)},
-		host1:      groupMember{composeProjectOn(t, all[0], "home"), t},
+		host1:      groupMember{composeProjectOn(t, all[0], "site"), t},
 		host2:      groupMember{composeProjectOn(t, all[1], "edge"), t},
 	}
+}
+
+// prepareTwoHosts installs weft, and takes the page's step for Docker before 29.
+func prepareTwoHosts(t *testing.T, all harness.Members) *twoHostsReader {
+	t.Helper()
+	r := newTwoHostsReader(t, all)
 	runScript(t, all[0], largePageImage)
-	all[1].Must(t, "import", "--change", "ENV PATH=/", programArchive(t, "caddy"), "caddy")
 	grantSocket := strings.TrimPrefix(r.next("--docker-socket"), "sudo ")
 	for _, e := range all {
 		e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
@@ -99,7 +105,10 @@ func (r *twoHostsReader) joinsAndStartsContainers() {
 	join := strings.ReplaceAll(r.next("cluster join"), "TOKEN", token)
 	r.wantText(r.host2.types(join), r.output("Joined"))
 	r.wantText(stableWords(r.typesOnBoth(r.next("--overlay"))), r.output("Created"))
+	r.startsContainers()
+}
 
+func (r *twoHostsReader) startsContainers() {
 	r.host1.write(r.t, "compose.yaml", r.next("image: nginx"))
 	r.host2.write(r.t, "compose.yaml", r.next("image: caddy"))
 	r.typesOnBoth(r.next("compose up"))
@@ -123,5 +132,9 @@ func (r *twoHostsReader) awaitsSite() {
 	addresses := strings.NewReplacer(
 		"10.168.128.2", r.host1.e.Address(r.t, "site", "blue"),
 		"10.168.140.1", r.host2.e.Address(r.t, "front", "blue"))
-	r.wantText(stableWords(r.host2.types(list)), addresses.Replace(r.output("ADDRESS")))
+	listed := stableWords(r.host2.types(list))
+	rows := strings.TrimPrefix(harness.CodeBlock(r.t, twoHostsGuide, "ADDRESS"), "text\n")
+	for row := range strings.Lines(rows) { // The hosts may have other containers too.
+		r.wantText(listed, addresses.Replace(stableWords(row)))
+	}
 }
