@@ -89,7 +89,10 @@ var networkParsers = map[string]func(*settings, string) error{
 
 	// Swarm networks.
 	OptionIPv6Subnet: setIPv6Subnet,
-	OptionJoin:       setJoin,
+	OptionJoin: func(s *settings, v string) error {
+		s.Join = v
+		return nil
+	},
 
 	// Routed networks.
 	"route_table": setRouteTable,
@@ -135,9 +138,4 @@ func setFollowRouter(s *settings, v string) error {
 	on, err := parseBool(v)
 	s.FollowRouter = &on
 	return err
-}
-
-func setJoin(s *settings, v string) error {
-	s.Join = v
-	return nil
 }
