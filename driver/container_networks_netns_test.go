@@ -23,6 +23,7 @@ import (
 // reply over its LAN link, from an address that the client did not contact. Like
 // TestBridgeLifeCycleSurvivesRestartsOnRealKernel, it does not run in parallel.
 func TestPublishedPortRepliesViaHostDespiteLANLink(t *testing.T) {
+	tiertest.OnlyAll(t, "takes seconds")
 	for _, onLAN := range []map[string]any{
 		{"mode": "macvlan", "parent": "lan0", "probe": "false"},
 		{"bridge": "br0", "probe": "false"},

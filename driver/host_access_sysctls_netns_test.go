@@ -10,6 +10,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
 )
 
 // harden sets sysctls, given as FAMILY.KEY=VALUE, for "all" and "default".
@@ -23,6 +24,7 @@ func harden(ns *netnstest.NS, settings string) {
 }
 
 func TestHostAccessWorksWithHardenedSysctls(t *testing.T) {
+	tiertest.OnlyAll(t, "builds a LAN for each set of sysctls")
 	for name, settings := range map[string]string{
 		"arp_ignore=1": "ipv4.arp_ignore=1 ipv4.arp_announce=1",
 		"arp_ignore=2": "ipv4.arp_ignore=2",

@@ -278,6 +278,7 @@ func TestVPNClientReachesLANContainerUnlessRuleDropsIt(t *testing.T) {
 }
 
 func TestForwardRuleForGuestsEndsWithHostAccess(t *testing.T) {
+	tiertest.OnlyAll(t, "takes seconds")
 	h := newVLANHost(t, "macvlan", "true")
 	const show, tag = "iptables-nft -S FORWARD; ip6tables-nft -S FORWARD", "0x46000000"
 	h.change("iptables-nft-save | iptables-nft-restore")

@@ -9,12 +9,14 @@ import (
 
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
 )
 
 // TestInternalLANContainerCannotRouteThroughHost checks that a container of an internal LAN network with host_access
 // and the host reach each other. But through the host, the container reaches neither published ports nor other
 // networks, whatever routes it adds. Like TestBridgeLifeCycleSurvivesRestartsOnRealKernel, it does not run in parallel.
 func TestInternalLANContainerCannotRouteThroughHost(t *testing.T) {
+	tiertest.OnlyAll(t, "takes seconds")
 	for _, internal := range []bool{false, true} {
 		name := "open"
 		if internal {

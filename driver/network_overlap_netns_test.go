@@ -12,6 +12,7 @@ import (
 
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -73,6 +74,7 @@ func passDatagram(from, to net.Conn) error {
 
 func TestOverlappingNetworksShareNeitherPoliciesNorFlows(t *testing.T) {
 	t.Parallel()
+	tiertest.OnlyAll(t, "takes seconds")
 	host := netnstest.Enter(t)
 	h := newHost(t)
 	networks := []policed{

@@ -13,9 +13,11 @@ import (
 	logtest "github.com/sirupsen/logrus/hooks/test"
 
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
 )
 
 func TestNetworkStaysOffOtherSegmentWhileParentIsMissing(t *testing.T) {
+	tiertest.OnlyAll(t, "builds a LAN for each way to lose the parent")
 	for name, c := range map[string]struct{ mac, loss string }{
 		"same MAC address": {"02:00:00:00:00:10", "ip link del lan0"},
 		"same name":        {"02:00:00:00:00:11", "ip link del lan0; ip link set other0 name lan0"},

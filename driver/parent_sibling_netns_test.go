@@ -7,9 +7,11 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/testutil/netnstest"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
 )
 
 func TestHostAccessIsStableBesideOtherMacvlans(t *testing.T) {
+	tiertest.OnlyAll(t, "takes seconds")
 	const stacked = "ip link add card0 up type veth peer name lan1; ip link add link card0 name lan0 mtu 1400 up type macvlan mode bridge"
 	for name, c := range map[string]struct {
 		links     string

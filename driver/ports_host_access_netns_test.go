@@ -7,6 +7,7 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/internal/testutil/netnstest"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
 )
 
 // addShim gives the host a macvlan or ipvlan of its own on the card, without a route.
@@ -70,6 +71,7 @@ func TestPublishedPortDoesNotOpenHostToLANContainer(t *testing.T) {
 }
 
 func TestShimWithRouteKeepsHostReachableAfterPublish(t *testing.T) {
+	tiertest.OnlyAll(t, "takes seconds")
 	for name, route := range map[string]string{"range": "10.9.0.16/28", "host route": "10.9.0.20/32"} {
 		t.Run(name, func(t *testing.T) {
 			h := newChangingHost(t, "macvlan")
