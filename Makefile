@@ -83,8 +83,9 @@ run: root plugin ## start Docker if needed, install the plugin, and show two con
 	hack/run.sh
 
 # Without -shuffle or -count, which would turn Go's cache of test results off. Tests wait a lot, so four run at once.
+# The package driver takes longest, so it starts first.
 quick: ## run the short tests of the packages that a change affects; needs neither root nor Docker
-	$(GO) test -vet=off -p 4 -parallel 4 ./...
+	$(GO) test -vet=off -p 4 -parallel 4 ./driver ./...
 
 # make test, make test-all and make nightly each run a list of targets, their lanes. LANES selects some of them. On
 # GitHub, each lane is a job.
