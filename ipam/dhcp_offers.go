@@ -112,6 +112,10 @@ func (i *IPAM) holdOffer(ctx context.Context, q *leaseRequest, offer dhcp.Lease)
 				return err
 			}
 			continue
+		case obstacle.released:
+			continue
+		case obstacle.lease != nil:
+			return p.leases.TakenBy(ctx, *obstacle.lease, q.record.Station, offer)
 		case obstacle.taken:
 			return p.leases.Taken(ctx, q.record.Station, offer)
 		case obstacle.pinned:
@@ -124,8 +128,12 @@ func (i *IPAM) holdOffer(ctx context.Context, q *leaseRequest, offer dhcp.Lease)
 // offerObstacle says why an offered address was not marked. It is zero if it was.
 type offerObstacle struct {
 	otherWrite *busy // a write of the address that has to end first
-	taken      bool
-	pinned     bool
+	// lease is a copy of another container's lease. That container may stop at any moment, and an address that is then
+	// found without a lease would be declined.
+	lease    *leases.Record
+	released bool // another network had a lease of the address a moment ago
+	taken    bool // the address is taken without a lease
+	pinned   bool
 }
 
 // markOffer makes an offer the request's lease in memory. p is the pool that has a lease of the address, or else the
@@ -143,7 +151,11 @@ func (i *IPAM) markOffer(q *leaseRequest, p *pool, offer dhcp.Lease) (offerObsta
 			a, q.pool.Prefix)
 	case b != nil: // the address was just released, and the server already knows of the release
 		return offerObstacle{otherWrite: b}, nil
-	case p != q.pool || p.Taken(a):
+	case p.leases.At(a) != nil && (p != q.pool || p.Taken(a)):
+		return offerObstacle{lease: new(p.leases.At(a).Record)}, nil
+	case p != q.pool:
+		return offerObstacle{released: true}, nil
+	case p.Taken(a):
 		return offerObstacle{taken: true}, nil
 	case q.want != a && p.pinnedKey(a) != "":
 		return offerObstacle{pinned: true}, nil

@@ -92,20 +92,24 @@ func (b *Book) warnOfChanges(before, l dhcp.Lease) {
 	}
 }
 
-// Taken returns an error that says why an offer cannot be used. If another container has the address, it turns the
+// Taken returns an error that says why an offer cannot be used. If no container has the address, this host keeps it for
+// its network, and declines it. Otherwise, Taken is like [Book.TakenBy].
+func (b *Book) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) error {
+	if in, l := b.host.Find(offer.Address.Addr(), b.Beside); in != nil {
+		return b.TakenBy(ctx, l, to, offer)
+	}
+	// Without a decline, a new router would offer the old one's address again and again.
+	_ = b.host.Decline(ctx, b.link, to, offer) // if this fails, the error below says what is wrong
+	return b.takenError(offer, "which this host keeps for its network")
+}
+
+// TakenBy returns an error that says that another container has an offered address, with the lease l. It turns the
 // offer down and renews that server's leases, so that the server knows them again. It skips that if the container got
 // its lease only just now: a server offers one address to many clients that send requests at the same time.
-func (b *Book) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) error {
+func (b *Book) TakenBy(ctx context.Context, l Record, to dhcp.Identity, offer dhcp.Lease) error {
 	h, a := b.host, offer.Address.Addr()
-	holder := "which this host keeps for its network"
-	in, l := h.Find(a, b.Beside)
-	if in != nil {
-		holder = "which " + l.Who() + " has"
-	}
 	known := offer.Granted.Add(-crossing)
 	switch {
-	case in == nil: // a new router would offer the old one's address again and again
-		_ = h.Decline(ctx, b.link, to, offer) // if this fails, the error below says what is wrong
 	case l.Lease.Granted.After(known):
 	case fromOtherServer(l.Lease, offer): // the offering server may have replaced the granting one, so renew the lease to find out
 		h.renewSoon(b.link, func(o *Lease) bool { return o.Lease.Address.Addr() == a })
@@ -117,8 +121,12 @@ func (b *Book) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) er
 			return !o.Pending() && !fromOtherServer(o.Lease, offer) && !o.Lease.Granted.After(known)
 		})
 	}
+	return b.takenError(offer, "which "+l.Who()+" has")
+}
+
+func (b *Book) takenError(offer dhcp.Lease, holder string) error {
 	return fmt.Errorf("%w: %s offers %s, %s: it has lost its leases, or another server on %s does not know of them; start the container again",
-		dhcp.ErrNoOffer, offer.Server, a, holder, b.link)
+		dhcp.ErrNoOffer, offer.Server, offer.Address.Addr(), holder, b.link)
 }
 
 // Find returns the lease of an address and its lease table, among the tables for which match returns true. The table is
