@@ -89,10 +89,7 @@ var networkParsers = map[string]func(*settings, string) error{
 
 	// Swarm networks.
 	OptionIPv6Subnet: setIPv6Subnet,
-	OptionJoin: func(s *settings, v string) error {
-		s.Join = v
-		return nil
-	},
+	OptionJoin:       setParsed(func(s *settings) *string { return &s.Join }, asTyped),
 
 	// Routed networks.
 	"route_table": setRouteTable,
@@ -139,3 +136,6 @@ func setFollowRouter(s *settings, v string) error {
 	s.FollowRouter = &on
 	return err
 }
+
+// asTyped is the parser for a value that another package checks.
+func asTyped(v string) (string, error) { return v, nil }
