@@ -38,15 +38,21 @@ type Book struct {
 	now    func() time.Time
 	mine   map[netip.Addr]uint64 // this host's claims, with their revisions
 	others map[netip.Addr]Held   // all other taken addresses, including gateways
-	// released has the revisions of claims that this host has released, until the event of the release arrives.
-	released map[netip.Addr]uint64
+	// released has the claims that this host has released, until the event of the release arrives.
+	released map[netip.Addr]releasedClaim
+}
+
+// releasedClaim is a claim that this host has released.
+type releasedClaim struct {
+	rev            uint64 // the revision of the claim
+	watchRestarted bool   // whether a new watch has begun since
 }
 
 // Book returns an empty claim cache, which keeps the allocator b and the pool configuration t up to date.
 func (s *Host) Book(p Pool, b *book.Book, t *networks.Terms, now func() time.Time) *Book {
 	return &Book{
 		pool: p, host: s, book: b, terms: t, now: now,
-		mine: map[netip.Addr]uint64{}, others: map[netip.Addr]Held{}, released: map[netip.Addr]uint64{},
+		mine: map[netip.Addr]uint64{}, others: map[netip.Addr]Held{}, released: map[netip.Addr]releasedClaim{},
 	}
 }
 
@@ -79,14 +85,14 @@ func (b *Book) Others() []netip.Addr {
 func (b *Book) Released(a netip.Addr) {
 	if rev := b.Mine(a); rev != 0 {
 		delete(b.mine, a)
-		b.released[a] = rev
+		b.released[a] = releasedClaim{rev: rev}
 	}
 }
 
 // predatesReleaseLocked reports whether an event is about a claim that this host has released since, or an even older
 // one. The pool's lock is held.
 func (b *Book) predatesReleaseLocked(a netip.Addr, rev uint64) bool {
-	if released, ok := b.released[a]; ok && rev <= released {
+	if released, ok := b.released[a]; ok && rev <= released.rev {
 		return true
 	}
 	delete(b.released, a)
@@ -133,9 +139,17 @@ func (b *Book) Adopt(held map[netip.Addr]Held) (ours map[netip.Addr]Held) {
 	return ours
 }
 
-// WatchRestarted notes that the events of this host's earlier releases may never arrive.
+// WatchRestarted notes that the events of this host's earlier releases may never arrive. It forgets a release only at
+// the second new watch, because the listing of the first may be older than the release.
 func (b *Book) WatchRestarted() {
-	clear(b.released)
+	for a, released := range b.released {
+		if released.watchRestarted {
+			delete(b.released, a)
+			continue
+		}
+		released.watchRestarted = true
+		b.released[a] = released
+	}
 }
 
 // Refresh applies a listing of all claims of the pool, which may be outdated by now.
@@ -149,9 +163,9 @@ func (b *Book) Refresh(held map[netip.Addr]Held) {
 			b.Gone(a, math.MaxUint64)
 		}
 	}
-	for a, rev := range b.mine {
+	for a := range b.mine {
 		if _, ok := held[a]; !ok {
-			b.Gone(a, rev+1) // calling Gone makes the pool check the claim
+			b.pool.Check(a) // the claim is lost, or newer than the listing
 		}
 	}
 	newest := uint64(0)
