@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"context"
 	"net/netip"
 	"testing"
 
@@ -10,9 +11,9 @@ import (
 )
 
 // hostWithoutWatch returns a host with the pool BLUE, which gets only the listings and events that the test gives it.
-func hostWithoutWatch(t *testing.T) *testHost {
+func hostWithoutWatch(t *testing.T, etcd cluster) *testHost {
 	t.Helper()
-	alpha := newHost(t, "alpha", newMemoryCluster())
+	alpha := newHost(t, "alpha", etcd)
 	alpha.stop()
 	alpha.stop = func() {}
 	expect(t, []*testHost{alpha}, `alpha: pool local 10.44.0.0/16 space=blue -> BLUE`)
@@ -30,7 +31,7 @@ func (h *testHost) listing() []store.Record {
 }
 
 func TestNameKeepsAddressIfOutdatedListingArrivesDuringRelease(t *testing.T) {
-	alpha := hostWithoutWatch(t)
+	alpha := hostWithoutWatch(t, newMemoryCluster())
 	all := []*testHost{alpha}
 	beforeClaim := alpha.listing()
 	expect(t, all, `alpha: addr BLUE for web -> 10.44.0.1/16`)
@@ -49,7 +50,7 @@ func TestNameKeepsAddressIfOutdatedListingArrivesDuringRelease(t *testing.T) {
 }
 
 func TestOwnClaimInOutdatedListingIsIgnoredAfterRelease(t *testing.T) {
-	alpha := hostWithoutWatch(t)
+	alpha := hostWithoutWatch(t, newMemoryCluster())
 	all := []*testHost{alpha}
 	expect(t, all, `alpha: addr BLUE for web -> 10.44.0.1/16`)
 	beforeRelease := alpha.listing()
@@ -61,7 +62,7 @@ func TestOwnClaimInOutdatedListingIsIgnoredAfterRelease(t *testing.T) {
 
 // An etcd cluster that is created anew begins with low revisions, which look older than the release.
 func TestReleaseHidesNoClaimOfRecreatedCluster(t *testing.T) {
-	alpha := hostWithoutWatch(t)
+	alpha := hostWithoutWatch(t, newMemoryCluster())
 	all := []*testHost{alpha}
 	expect(t, all, `
 		alpha: addr BLUE -> 10.44.0.1/16
@@ -79,4 +80,32 @@ func TestReleaseHidesNoClaimOfRecreatedCluster(t *testing.T) {
 	if got, want := alpha.names(), "db 10.44.0.1 beta"; got != want {
 		t.Errorf("alpha knows %q, want %q", got, want)
 	}
+}
+
+// clusterWithWriteHook calls beforePut before each write, unless it is nil.
+type clusterWithWriteHook struct {
+	cluster
+	beforePut func()
+}
+
+func (c *clusterWithWriteHook) Put(ctx context.Context, r store.Record) (store.Record, error) {
+	if c.beforePut != nil {
+		c.beforePut()
+	}
+	return c.cluster.Put(ctx, r)
+}
+
+func TestRefusalNamesHolderIfOutdatedListingArrivesDuringRequest(t *testing.T) {
+	etcd := newMemoryCluster()
+	hooked := &clusterWithWriteHook{cluster: etcd}
+	alpha := hostWithoutWatch(t, hooked)
+	all := []*testHost{alpha, newHost(t, "beta", etcd)}
+	beforeClaim := alpha.listing()
+	expect(t, all, `
+		beta: pool local 10.44.0.0/16 space=blue -> BLUE
+		beta: addr BLUE -> 10.44.0.1/16
+		alpha: addr BLUE 10.44.0.1 -> error: …is held by host beta…`)
+
+	hooked.beforePut = func() { alpha.snapshot(t.Context(), beforeClaim) }
+	expect(t, all, `alpha: addr BLUE 10.44.0.1 -> error: …is held by host beta…`)
 }
