@@ -18,7 +18,9 @@ type refusal struct {
 func (r *refusal) Error() string { return r.text }
 
 // shownToUser lists the calls about networks and containers whose errors the engine shows to the user.
-var shownToUser = []string{PathCreateNetwork, PathCreateEndpoint, PathJoin, PathProgramExternal, PathRequestPool, PathRequestAddress}
+var shownToUser = []string{
+	PathGwAllocCheck, PathCreateNetwork, PathCreateEndpoint, PathJoin, PathProgramExternal, PathRequestPool, PathRequestAddress,
+}
 
 // rewordedError is an error with the text from Config.Reword.
 type rewordedError struct {

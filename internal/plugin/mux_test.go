@@ -99,7 +99,7 @@ func serveOn(t *testing.T, l net.Listener, dial func() (net.Conn, error), timeou
 	log.SetLevel(logrus.DebugLevel)
 	log.SetFormatter(&logrus.JSONFormatter{})
 	log.SetOutput(s.log)
-	s.Mux = plugin.New(plugin.Config{Log: log, Timeout: timeout})
+	s.Mux = plugin.New(plugin.Config{Log: log, Timeout: timeout, Reword: forSecondPlugin})
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stop = cancel
 	go func() { s.done <- s.Serve(ctx, l) }()
@@ -120,6 +120,25 @@ func serveOn(t *testing.T, l net.Listener, dial func() (net.Conn, error), timeou
 		}
 	})
 	return s
+}
+
+// forSecondPlugin adapts the commands in an error, as the daemon of a plugin with another name does.
+func forSecondPlugin(_ context.Context, text string) string {
+	return strings.ReplaceAll(text, "weft set", "weft set --plugin second")
+}
+
+// From Docker 28 on, GwAllocCheck is the first call that can refuse a network's options.
+func TestAdviceForRefusedNetworkNamesThisPlugin(t *testing.T) {
+	s := serve(t)
+	s.Ready(nil)
+	for _, path := range []string{plugin.PathGwAllocCheck, plugin.PathRequestPool, plugin.PathCreateNetwork} {
+		plugin.Handle(s.Mux, path, func(context.Context, plugin.Empty) (plugin.Empty, error) {
+			return plugin.Empty{}, errors.New("run: weft set LOG_LEVEL=debug")
+		})
+		if _, reply := s.post(t, path, "{}"); !strings.Contains(reply, "--plugin second") {
+			t.Errorf("%s: %s", path, reply)
+		}
+	}
 }
 
 // ended waits for Serve and puts its result back for the cleanup.
