@@ -34,7 +34,8 @@ func misplaced(mode, key, value string) string {
 	}
 	switch where := optionHints[name]; {
 	case name == "ip_range" && input.IsRange(value):
-		return fmt.Sprintf("option %s is not for the driver; use --ipam-driver weft:latest --ipam-opt range=%s", Clip(key), Clip(value))
+		return fmt.Sprintf("option %s is not for the driver; use --ipam-opt range=%s "+
+			"(docker network create also needs --ipam-driver weft:latest)", Clip(key), Clip(value))
 	case name == "lan":
 		return lanHint + ": lan is a flag of that command, not an option"
 	case where != "":

@@ -24,6 +24,8 @@ type DHCPOption struct {
 	Scope Scope
 	// FreeText is set if the server gets the value byte for byte, with any space around it. Users are warned of such space.
 	FreeText bool
+	// NetworkValues are the only values that work without a container's name. If it is empty, all values do.
+	NetworkValues []string
 }
 
 // Scope says where a DHCP option belongs.
@@ -38,8 +40,8 @@ const (
 // DHCPOptions has the options that need a network with --ipam-opt dhcp, and say how its leases are requested.
 var DHCPOptions = []DHCPOption{
 	{Name: "dhcp_timeout", Scope: WholeNetwork},
-	{Name: "client_id", Scope: EachContainer, FreeText: true},
-	{Name: "hostname", Scope: EachContainer},
+	{Name: "client_id", Scope: EachContainer, FreeText: true, NetworkValues: []string{"duid", "mac", "name"}},
+	{Name: "hostname", Scope: EachContainer, NetworkValues: []string{"name", "none"}},
 	{Name: "register_dns", Scope: EachContainer},
 	{Name: "vendor_class", Scope: EachContainer, FreeText: true},
 }
@@ -51,6 +53,12 @@ func FindDHCPOption(name string) (DHCPOption, bool) {
 		return DHCPOption{}, false
 	}
 	return DHCPOptions[i], true
+}
+
+// needsContainerName reports whether an option of the IPAM has this value only as NAME.CONTAINER=VALUE.
+func needsContainerName(name, value string) bool {
+	o, _ := FindDHCPOption(name)
+	return name == reserve || len(o.NetworkValues) > 0 && !slices.Contains(o.NetworkValues, value)
 }
 
 // EndpointDHCPNames returns the names of the DHCP options that an endpoint can have.

@@ -100,11 +100,11 @@ func (p Place) advice(name, value string) string {
 	case Network:
 		return fmt.Sprintf("is an option of the network; use -o %s=%s (Compose: under the network, driver_opts)", name, value)
 	case IPAM:
-		if name == "hostname" && value != "name" && value != "none" {
-			name += ".CONTAINER" // A host name applies to a single container.
+		if needsContainerName(name, value) {
+			name += ".CONTAINER"
 		}
-		return fmt.Sprintf("is an --ipam-opt; use --ipam-driver weft:latest --ipam-opt %s=%s "+
-			"(Compose: under ipam, driver: weft:latest and options)", name, value)
+		return fmt.Sprintf("is an --ipam-opt; use --ipam-opt %s=%s (docker network create also needs --ipam-driver weft:latest; "+
+			"Compose: under ipam, driver: weft:latest and options)", name, value)
 	case Endpoint:
 		return fmt.Sprintf("is an option of one container; %suse --network name=NETWORK,driver-opt=%s=%s "+
 			"(Compose: under the service's network, driver_opts)", likelierAdvice[name], name, value)
@@ -122,7 +122,7 @@ var likelierAdvice = map[string]string{
 }
 
 // plainWord matches what needs no quotes in a shell, and cannot be a token or a URL with a password.
-var plainWord = regexp.MustCompile(`^[\w.,:/+-]{0,80}$`)
+var plainWord = regexp.MustCompile(`^[\w.,:/+-]{1,80}$`)
 
 // shownValue returns a placeholder for a value that cannot be pasted or may be secret. Docker logs the error.
 func shownValue(name, value string) string {

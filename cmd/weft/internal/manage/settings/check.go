@@ -57,14 +57,18 @@ func (h Host) Check(plugin *engine.Managed, given Values) (Values, error) {
 
 // unknownSetting never shows the value. It hides the name too if the argument may be a password in base64.
 func unknownSetting(name, value string, known []string) error {
-	if advice := optionspec.Plugin.Misplaced(name, "VALUE"); advice != "" {
-		return inputErrorf("%s %s", name, advice)
-	}
 	var lower []string
 	for _, k := range known {
 		lower = append(lower, strings.ToLower(k))
 	}
-	if near := spelling.Nearest(name, lower); near != "" {
+	near := spelling.Nearest(name, lower)
+	advice := optionspec.Plugin.Misplaced(name, "VALUE")
+	switch {
+	case advice != "" && near != "":
+		return inputErrorf("%s %s; or did you mean %s?", name, advice, canonicalName(near))
+	case advice != "":
+		return inputErrorf("%s %s", name, advice)
+	case near != "":
 		return inputErrorf("%s: no such setting; did you mean %s?", name, canonicalName(near))
 	}
 	if strings.Trim(value, "=") == "" {

@@ -65,6 +65,7 @@ func TestCheckReturnsWhatDiffers(t *testing.T) {
 func TestCheckRefusesWithoutShowingSecrets(t *testing.T) {
 	for _, c := range []struct{ has, args, want string }{
 		{"", "SECERT=hunter2", "did you mean SECRET?"},
+		{"", "ENCRYPTED=true", "use -o encrypted=VALUE (Compose: under the network, driver_opts); or did you mean ENCRYPT?"},
 		{"", "PASSPHRASE=hunter2", "PASSPHRASE: the plugin has no such setting"},
 		{"", "SECRET= hunter2", "setting 2 of 2: not KEY=VALUE"},
 		{"", "SECRET= hunter2==", "no such setting"},

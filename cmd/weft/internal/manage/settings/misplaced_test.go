@@ -103,3 +103,16 @@ func TestAdviceForMisplacedOptionCanBePastedAndHasNoSecret(t *testing.T) {
 		}
 	}
 }
+
+func TestAdviceAddsContainerNameToDHCPOptionOnlyWhereRequired(t *testing.T) {
+	for _, o := range optionspec.DHCPOptions {
+		for _, value := range append([]string{"other"}, o.NetworkValues...) {
+			_, err := options.Parse(map[string]string{"dhcp": "eth0", o.Name: value}, netip.Prefix{})
+			required := err != nil && strings.Contains(err.Error(), o.Name+".CONTAINER=")
+			advice := optionspec.Network.Misplaced(o.Name, value)
+			if advised := strings.Contains(advice, o.Name+".CONTAINER="); advised != required {
+				t.Errorf("%s=%s %s, but its error is %v; correct NetworkValues in internal/optionspec", o.Name, value, advice, err)
+			}
+		}
+	}
+}
