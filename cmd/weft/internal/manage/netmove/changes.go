@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
@@ -72,6 +73,9 @@ func (c Changes) check(n network) error {
 				key, steps.Line("weft policy set", n.Name))
 		case o.Update == optionspec.Fixed:
 			return fmt.Errorf("-o %s: cannot change, because the containers keep their addresses; remove the network, and create it again", key)
+		case optionspec.IPAM.Find(key) != "" && optionspec.Network.Find(key) == "":
+			return fmt.Errorf("-o %s: is an --ipam-opt, which cannot change, because the containers keep their addresses; "+
+				"remove the network, and create it again", key)
 		case o.Update == optionspec.ByIPv6Flag:
 			return fmt.Errorf("-o %s: use `weft network update` with --ipv6 or --ipv6=false", key)
 		case o.SharedIn(mode):
@@ -84,6 +88,20 @@ func (c Changes) check(n network) error {
 	}
 	if c.changesIPv6(n) && !slices.Contains(movableDrivers, mode) {
 		return fmt.Errorf("--ipv6: %s", onAllHosts)
+	}
+	return nil
+}
+
+// checkMode refuses to set an option that only other modes have. The plugin would advise changing the mode, which no
+// update can do.
+func (c Changes) checkMode(n network) error {
+	mode := n.compared().Mode()
+	for _, key := range c.keys() {
+		o, known := optionspec.FindNetworkOption(key)
+		if known && !o.Hidden && !o.Modes.Has(mode) && c.Options[key] != "" {
+			return fmt.Errorf("-o %s: belongs to mode %s, and the mode %s of network %s cannot change; remove the network, and create it again",
+				key, strings.Join(o.Modes, ", "), mode, n.Name)
+		}
 	}
 	return nil
 }

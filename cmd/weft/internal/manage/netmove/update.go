@@ -128,7 +128,13 @@ func (p *Plan) applyChanges() error {
 		p.notef("%swith egress=engine, the policy of %s covers neither published ports nor traffic to the outside", compare.OpensPrefix, from.Name)
 	}
 	err := p.move.To.checkOptions()
-	if err != nil && strings.Contains(err.Error(), "option host_firewall:") { // The plugin's default may have set it.
+	if err == nil {
+		return nil
+	}
+	if err := p.move.Changes.checkMode(from); err != nil {
+		return err
+	}
+	if strings.Contains(err.Error(), "option host_firewall:") { // The plugin's default may have set it.
 		return fmt.Errorf("%w; -o host_firewall= removes it", err)
 	}
 	return err

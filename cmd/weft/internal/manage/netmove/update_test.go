@@ -23,6 +23,8 @@ func TestUpdateAppliesOrRefusesChanges(t *testing.T) {
 		{`"policy":"closed"`, `"Options":{"policy":""}`, "weft policy set shop FILE"},
 		{`"policy":"closed"`, `"Options":{"fastpath":"true"}`, "network shop: option"},
 		{lan, `"Options":{"parent":"eth1"}`, "cannot change"},
+		{``, `"Options":{"keep":"1h"}`, "-o keep: is an --ipam-opt, which cannot change"},
+		{``, `"Options":{"host_access":"true"}`, "belongs to mode macvlan, ipvlan, and the mode bridge of network shop cannot change"},
 		{lan, `"Options":{"host_acess":""}`, "host_access"},
 		{`"bridge":"ovs:br0"`, `"Options":{"vlan":"20"}`, "cannot change"},
 		{lan, `"Options":{"host_address":"10.1.0.9"}`, "without host_access=true"},
