@@ -71,6 +71,9 @@ func TestEveryIPAMOptionAcceptsAlternativeSpellings(t *testing.T) {
 			if err != nil || own != want.Options.PerContainer[""] && len(EndpointMisreads(endpoint)) == 0 {
 				t.Errorf("endpoint option %s=%q: got %+v, %v", key, spelling, own, err)
 			}
+			if none := (DHCPOptions{}); own.Over(none) != own || none.Over(own) != own {
+				t.Errorf("DHCPOptions.Over loses %s; add its field there", key)
+			}
 		}
 	}
 }
