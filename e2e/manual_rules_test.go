@@ -426,6 +426,7 @@ func TestManualsFirewalldRulesWorkBesideTailscale(t *testing.T) {
 			wantPathsOpen(t, routed...)
 
 			otherPort := tcpPath{h.client, "[" + harness.Host6 + "]:8082"}
+			h.Net(t, "ip6tables", "-P", "FORWARD", "ACCEPT") // Docker 20.10 has set DROP.
 			wantPathsOpen(t, otherPort)
 			typeBlock(firewalldDirectRules)
 			wantPathsOpen(t, pathsTo(h.client, "8081", harness.Host4, harness.Host6)...)
