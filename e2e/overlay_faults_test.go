@@ -494,11 +494,21 @@ func listenOnHosts(t *testing.T, all harness.Members) (missing []string) {
 		t.Fatalf("a capture of %d bytes: %s", len(b), stderr.String())
 	}
 	for _, m := range marks {
-		if !bytes.Contains(b, []byte(m)) && !bytes.Contains(b, raw(m)) {
+		if !captureShows(b, m) {
 			missing = append(missing, m)
 		}
 	}
 	return missing
+}
+
+// captureShows reports whether a capture has a name or an address, as text or in binary. The four bytes of an IPv4
+// address can occur once by chance, as in a packet's timestamp. Gossip would repeat them.
+func captureShows(capture []byte, mark string) bool {
+	needed := 1
+	if len(raw(mark)) == net.IPv4len {
+		needed = 2
+	}
+	return bytes.Contains(capture, []byte(mark)) || bytes.Count(capture, raw(mark)) >= needed
 }
 
 // awaitMutualEntries waits until each of two hosts has the forwarding entries for the other.
