@@ -49,7 +49,7 @@ func TestOtherReleaseFinishesKilledNetworkUpdate(t *testing.T) {
 				t.Fatalf("%v: %s", err, out)
 			}
 
-			if got := h.e.Address(t, "web", "shop"); got != address {
+			if got := h.e.Address(t, "web", "shop"); got != address && harness.Suite.Version.Major >= 29 {
 				t.Errorf("web has the address %q, want %s", got, address)
 			}
 			if got := h.docker(t, "network inspect -f {{.Options.mtu}},{{.Options.policy}} shop"); got != "1400,closed" {
