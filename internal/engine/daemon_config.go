@@ -42,20 +42,20 @@ type Config struct {
 	Rootless bool `json:"-"`
 }
 
-// Switch is a setting that is on by default.
-type Switch struct{ Off bool }
+// Switch is a setting that current engines have on by default. Neither field is set unless the user has chosen a value.
+type Switch struct{ On, Off bool }
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (s *Switch) UnmarshalJSON(text []byte) error {
 	on := true
 	err := json.Unmarshal(text, &on)
-	s.Off = !on
+	s.On, s.Off = on, !on
 	return err
 }
 
 func (s *Switch) set(text string) error {
 	on, err := strconv.ParseBool(text)
-	s.Off = !on
+	s.On, s.Off = on, !on
 	return err
 }
 

@@ -42,9 +42,10 @@ func fakeDockerd(t *testing.T, line string, files map[string]string) process {
 func TestConfigComesFromFlagsAndFile(t *testing.T) {
 	const usual, text = "root/etc/docker/daemon.json", `{"iptables": false, "ip6tables": true, "debug": true}`
 	type files = map[string]string
-	off := Switch{Off: true}
-	one := Config{IPTables: off}
-	rootless := Config{IPTables: off, Rootless: true}
+	on, off := Switch{On: true}, Switch{Off: true}
+	one := Config{IPTables: off, IP6Tables: on}
+	rootless := Config{IPTables: off, IP6Tables: on, Rootless: true}
+	both := Config{IPTables: off, IP6Tables: on, IPForward: off, UserlandProxy: on}
 	all := Config{
 		NetworkOptions: map[string]map[string]string{"bridge": {"a": "1", "b": "x=y,z"}},
 		IPTables:       off, IP6Tables: off, IPForward: off, UserlandProxy: off,
@@ -63,7 +64,7 @@ func TestConfigComesFromFlagsAndFile(t *testing.T) {
 		"file": {"dockerd", files{usual: `{"iptables":false,"ip6tables":false,"ip-forward":false,"userland-proxy":false,
 			"ip-forward-no-drop":true,"allow-direct-routing":true,"bridge-accept-fwmark":"1/3","dns":["192.0.2.1"],
 			"default-network-opts":{"bridge":{"a":"1","b":"x=y,z"}}}`}, all, ""},
-		"both":          {"dockerd --ip-forward=false --userland-proxy", files{usual: text}, Config{IPTables: off, IPForward: off}, ""},
+		"both":          {"dockerd --ip-forward=false --userland-proxy", files{usual: text}, both, ""},
 		"chosen file":   {"dockerd --config-file /d.json", files{usual: "{", "root/d.json": text}, one, ""},
 		"relative file": {"dockerd --config-file=d.json", files{"cwd/d.json": text}, one, ""},
 		"rootless":      {"dockerd", files{"environ": "HOME=/u\x00ROOTLESSKIT_STATE_DIR=/r\x00", "root/u/.config/docker/daemon.json": text}, rootless, ""},
@@ -71,7 +72,7 @@ func TestConfigComesFromFlagsAndFile(t *testing.T) {
 		"UTF-8 mark":    {"dockerd", files{usual: "\xef\xbb\xbf" + text}, one, ""},
 		"UTF-16":        {"dockerd", files{usual: "\xff\xfe" + strings.Join(strings.Split(text, ""), "\x00") + "\x00"}, one, ""},
 		"edited":        {"dockerd", files{usual: text, "../stat": "cpu 1\nbtime 5\n"}, one, "changed since Docker started"},
-		"malformed":     {"dockerd --iptables=false", files{usual: "{"}, one, "/etc/docker/daemon.json: unexpected end"},
+		"malformed":     {"dockerd --iptables=false", files{usual: "{"}, Config{IPTables: off}, "/etc/docker/daemon.json: unexpected end"},
 		"deleted":       {"dockerd --config-file /d.json", nil, Config{}, "/d.json: no such file"},
 		"directory":     {"dockerd --config-file /etc", nil, Config{}, "not a regular file"},
 		"huge":          {"dockerd", files{usual: strings.Repeat(" ", maxConfigSize+1)}, Config{}, "larger than 1 MB"},

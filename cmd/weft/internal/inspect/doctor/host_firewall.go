@@ -29,7 +29,7 @@ func (f Facts) firewallOf(family record.Family) (w firewall) {
 	if family == record.IPv6 {
 		program, table, configured = "ip6tables", "ip6 ", f.EngineConfig.IP6Tables
 	}
-	w.managed = strings.HasPrefix(f.Backend, "nftables") || f.engineFiltersByDefault(family)
+	w.managed = strings.HasPrefix(f.Backend, "nftables") || configured.On || f.engineFiltersByDefault(family)
 	for _, c := range f.Host.Forward {
 		if strings.HasPrefix(c.Program, program) {
 			w.ufw = w.ufw || len(c.UFW) > 0

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel/nft"
@@ -62,6 +63,21 @@ func TestPortsOpenDespiteHostFirewallAreReported(t *testing.T) {
 				t.Errorf("%s, host_firewall=%s: found %v, want %q", c.name, option, list, want)
 			}
 		}
+	}
+}
+
+// With ip6tables on, Docker 20.10 drops forwarded IPv6 packets, but has no rules in FORWARD until one of its own networks
+// has IPv6.
+func TestOlderEngineWithIP6TablesOnManagesIPv6Firewall(t *testing.T) {
+	f := hostWithUFW()
+	f.Engine.Version = "20.10.24"
+	f.Host.Forward = []nft.Forward{{Program: "ip6tables-nft", Denies: true}}
+	if f.firewallOf(record.IPv6).managed {
+		t.Error("the engine counts as managing ip6tables without the setting")
+	}
+	f.EngineConfig.IP6Tables.On = true
+	if !f.firewallOf(record.IPv6).managed {
+		t.Error("the engine counts as leaving ip6tables alone despite the setting")
 	}
 }
 
