@@ -13,7 +13,8 @@ type NetworkOption struct {
 	Update Update
 	Hosts  Hosts
 
-	// InOtherModes follows the option's name in the error for a network of another mode. Without it, the error lists Modes.
+	// InOtherModes follows the option's name in the error for a network of another mode: the reason, a semicolon, and
+	// what to do. Without it, the error lists Modes.
 	InOtherModes string
 	// Restricts is set if the option closes something, and Docker's drivers ignore it. A move to them then warns of that.
 	Restricts bool

@@ -73,9 +73,6 @@ func (c Changes) check(n network) error {
 				key, steps.Line("weft policy set", n.Name))
 		case o.Update == optionspec.Fixed:
 			return fmt.Errorf("-o %s: cannot change, because the containers keep their addresses; remove the network, and create it again", key)
-		case optionspec.IPAM.Find(key) != "" && optionspec.Network.Find(key) == "":
-			return fmt.Errorf("-o %s: is an --ipam-opt, which cannot change, because the containers keep their addresses; "+
-				"remove the network, and create it again", key)
 		case o.Update == optionspec.ByIPv6Flag:
 			return fmt.Errorf("-o %s: use `weft network update` with --ipv6 or --ipv6=false", key)
 		case o.SharedIn(mode):
@@ -92,16 +89,32 @@ func (c Changes) check(n network) error {
 	return nil
 }
 
+// checkIPAMOptions refuses the options of the IPAM driver, which no update can change.
+func (c Changes) checkIPAMOptions() error {
+	for _, key := range c.keys() {
+		if optionspec.IPAM.Find(key) != "" && optionspec.Network.Find(key) == "" {
+			return fmt.Errorf("-o %s: is an --ipam-opt, which cannot change, because the containers keep their addresses; "+
+				"remove the network, and create it again", key)
+		}
+	}
+	return nil
+}
+
 // checkMode refuses to set an option that only other modes have. The plugin would advise changing the mode, which no
 // update can do.
 func (c Changes) checkMode(n network) error {
 	mode := n.compared().Mode()
 	for _, key := range c.keys() {
 		o, known := optionspec.FindNetworkOption(key)
-		if known && !o.Hidden && !o.Modes.Has(mode) && c.Options[key] != "" {
-			return fmt.Errorf("-o %s: belongs to mode %s, and the mode %s of network %s cannot change; remove the network, and create it again",
-				key, strings.Join(o.Modes, ", "), mode, n.Name)
+		if !known || o.Hidden || o.Modes.Has(mode) || c.Options[key] == "" {
+			continue
 		}
+		reason, _, _ := strings.Cut(o.InOtherModes, "; ")
+		if reason == "" {
+			reason = "belongs to mode " + strings.Join(o.Modes, ", ")
+		}
+		return fmt.Errorf("-o %s: %s, and the mode %s of network %s cannot change; remove the network, and create it again",
+			key, reason, mode, n.Name)
 	}
 	return nil
 }

@@ -109,7 +109,7 @@ func (p *Plan) noteEffects(n status.Network) {
 
 // applyChanges defines the new network of an update.
 func (p *Plan) applyChanges() error {
-	if err := p.move.Changes.check(p.move.From); err != nil {
+	if err := cmp.Or(p.move.Changes.checkIPAMOptions(), p.move.Changes.check(p.move.From)); err != nil {
 		return err
 	}
 	if err := record.CheckComments(p.move.From.Options); err != nil { // A rollback would be refused too.

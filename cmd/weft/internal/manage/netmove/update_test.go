@@ -25,6 +25,7 @@ func TestUpdateAppliesOrRefusesChanges(t *testing.T) {
 		{lan, `"Options":{"parent":"eth1"}`, "cannot change"},
 		{``, `"Options":{"keep":"1h"}`, "-o keep: is an --ipam-opt, which cannot change"},
 		{``, `"Options":{"host_access":"true"}`, "belongs to mode macvlan, ipvlan, and the mode bridge of network shop cannot change"},
+		{lan, `"Options":{"rate_in":"1mbit"}`, "could limit or mark its packets, and the mode macvlan of network shop cannot change"},
 		{lan, `"Options":{"host_acess":""}`, "host_access"},
 		{`"bridge":"ovs:br0"`, `"Options":{"vlan":"20"}`, "cannot change"},
 		{lan, `"Options":{"host_address":"10.1.0.9"}`, "without host_access=true"},
@@ -56,6 +57,15 @@ func TestUpdateAppliesOrRefusesChanges(t *testing.T) {
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s with %s: got %s, want %s", c.options, c.changes, got, c.want)
 		}
+	}
+}
+
+// A network of Docker's has no options of weft's IPAM driver yet, so removing it would not help.
+func TestMoveDoesNotAdviseRemovalForIPAMOption(t *testing.T) {
+	changes := Changes{Options: map[string]string{"keep": "1h"}}
+	err := changes.check(decode[network](t, `{"Name":"shop","Driver":"bridge"}`))
+	if strings.Contains(fmt.Sprint(err), "remove the network") {
+		t.Error(err)
 	}
 }
 
