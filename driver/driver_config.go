@@ -36,6 +36,8 @@ type kernel interface {
 	Remove(ctx context.Context, s datapath.State) error
 	// Exchange adds elements and removes others, in one transaction.
 	Exchange(ctx context.Context, add, remove []datapath.Element) error
+	// AwaitPackets waits until the firewall has finished with the packets that it is checking now.
+	AwaitPackets(ctx context.Context)
 	Owned(ctx context.Context) (datapath.State, error)
 	// FollowPolicyRouting keeps weft's routing rules ahead of a VPN's. Call it after Owned.
 	FollowPolicyRouting(ctx context.Context)

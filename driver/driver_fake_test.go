@@ -307,6 +307,8 @@ func (k *fakeKernel) Kept(ctx context.Context) ([]datapath.Element, error) {
 
 func (k *fakeKernel) Renew(context.Context, datapath.State) error { return nil }
 
+func (k *fakeKernel) AwaitPackets(context.Context) {}
+
 func (k *fakeKernel) Exchange(ctx context.Context, add, remove []datapath.Element) error {
 	if err := ctx.Err(); err != nil {
 		return err

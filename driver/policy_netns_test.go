@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -234,25 +233,8 @@ func TestPolicyAllowsOnlyListedTraffic(t *testing.T) {
 // neverOpen sends forbidden traffic continuously while the plugin restarts and containers with new groups start.
 func (p policed) neverOpen(t *testing.T) {
 	t.Helper()
-	var denied, allowed atomic.Int64
-	count := func(port string, n *atomic.Int64) {
-		var l net.PacketConn
-		var err error
-		p.all["db"].ns.Do(func() { l, err = (&net.ListenConfig{}).ListenPacket(t.Context(), "udp", "[::]:"+port) })
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = l.Close() })
-		go func() {
-			for b := make([]byte, 1); ; n.Add(1) {
-				if _, _, err := l.ReadFrom(b); err != nil {
-					return
-				}
-			}
-		}()
-	}
-	count("99", &denied)
-	count("98", &allowed)
+	denied := countDatagrams(t, p.all["db"], "99")
+	allowed := countDatagrams(t, p.all["db"], "98")
 	end := make(chan struct{})
 	var senders sync.WaitGroup
 	for from, port := range map[string]string{"plain": "99", "host": "99", "web": "99", "api": "98"} {

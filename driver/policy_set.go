@@ -91,8 +91,8 @@ func (d *Driver) setPolicyLocked(ctx context.Context, n *network, p policy.Polic
 	return nil
 }
 
-// applyLiveChangeLocked writes the record of a network whose containers run, and then makes the kernel match it. Each
-// packet is checked against either the old policy or the new one.
+// applyLiveChangeLocked writes the record of a network whose containers run, and then makes the kernel match it. No
+// packet passes meanwhile that both the old policy and the new one forbid.
 // The caller holds d.change, and n.mu for writing.
 func (d *Driver) applyLiveChangeLocked(ctx context.Context, n *network, rec record.Network, before datapath.State) error {
 	if err := d.saveNetworkLocked(ctx, n, rec); err != nil {
@@ -111,7 +111,9 @@ func (d *Driver) applyLiveChangeLocked(ctx context.Context, n *network, rec reco
 	if err := d.kernel.Remove(ctx, drop); err != nil { // Remove first, because fast path entries bypass the policy.
 		return err
 	}
-	if err := d.kernel.Exchange(ctx, filter(after.Elements, datapath.Element.Policed), filter(before.Elements, datapath.Element.Policed)); err != nil {
+	oldElements := filter(before.Elements, datapath.Element.Policed)
+	newElements := filter(after.Elements, datapath.Element.Policed)
+	if err := d.exchangeInSteps(ctx, oldElements, newElements, oldElements); err != nil {
 		return err
 	}
 	if _, err := d.kernel.Ensure(ctx, after.Minus(before)); err != nil {

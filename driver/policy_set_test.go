@@ -147,6 +147,36 @@ func TestDeleteDuringPolicyChangeLeavesNoElements(t *testing.T) {
 	r.idle()
 }
 
+// TestRefusedStepOfPolicyChangeLeavesOldPolicy refuses each step in turn. The ranges overlap, so the change has
+// temporary elements, which must go too.
+func TestRefusedStepOfPolicyChangeLeavesOldPolicy(t *testing.T) {
+	r, _ := newSpanningRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
+	r.must("CreateEndpoint", inGroups(ep2, "10.1.0.3/24", "web"))
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny web -> db tcp 80-90")); err != nil {
+		t.Fatal(err)
+	}
+	before := r.kernel.text()
+	next := aPolicy(t, "policy=closed\nallow web -> db tcp 22,85-95\nallow host -> db")
+	for step := 1; ; step++ {
+		r.faults.arm(step, false)
+		err := r.d.SetPolicy(t.Context(), net1, next)
+		steps := strings.Join(r.faults.steps, ", ")
+		r.faults.disarm()
+		if err == nil {
+			if n := strings.Count(steps, "exchange"); n != 5 {
+				t.Errorf("the change took %d transactions, want all 5: %s", n, steps)
+			}
+			return
+		}
+		if after := r.kernel.text(); after != before {
+			t.Fatalf("after the steps %s, the kernel has:\n%s\nwant:\n%s", steps, after, before)
+		}
+		r.idle()
+	}
+}
+
 // TestSetPolicyKeepsRefusedRemoteEntriesPending checks that entries that the kernel refused before a policy change are
 // still added after it.
 func TestSetPolicyKeepsRefusedRemoteEntriesPending(t *testing.T) {

@@ -8,6 +8,6 @@
 //
 // Locking: none; everything is a value.
 //
-// Entry points: [State.Add], [State.Minus], [State.Without], [State.Index]. New kinds of objects
-// are added to kinds.
+// Entry points: [State.Add], [State.Minus], [State.Without], [State.Index], [PolicySteps]. New kinds
+// of objects are added to kinds.
 package datapath

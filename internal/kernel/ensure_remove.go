@@ -301,8 +301,8 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	return s, nil
 }
 
-// Exchange adds elements to the firewall and removes others in one transaction, so that no packet sees half of the
-// change. Elements in both lists stay. The proxies then check their clients against the policies again.
+// Exchange adds elements to the firewall and removes others in one transaction. Elements in both lists stay. The
+// proxies then check their clients against the policies again.
 func (k *Kernel) Exchange(ctx context.Context, add, remove []datapath.Element) error {
 	if err := k.firewall.Exchange(ctx, add, remove); err != nil {
 		return err

@@ -1,0 +1,281 @@
+package policy
+
+import (
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+	"testing"
+
+	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/testutil/tiertest"
+)
+
+// The lookups that decide about a packet, in the order of the kernel's rules.
+const (
+	lookUpClass = iota
+	lookUpPort
+	lookUpRange
+	lookUpAllPorts
+	lookUpDefault
+	lookups
+)
+
+// packet is a request between the container at containerAddr and a peer.
+type packet struct {
+	peer  netip.Addr // zero for the host
+	into  bool
+	proto datapath.Proto
+	port  uint16
+}
+
+func (p packet) String() string {
+	return fmt.Sprintf("a packet with peer %v, into: %t, protocol %d, port %d", p.peer, p.into, p.proto, p.port)
+}
+
+var containerAddr = netip.MustParsePrefix("172.18.0.2/32")
+
+// sets holds the elements that are in the kernel at one moment.
+type sets struct {
+	elements map[datapath.Element]bool
+	classes  []datapath.Element                    // the elements that give peers their class
+	rules    map[datapath.Class][]datapath.Element // the other elements of the container at containerAddr
+}
+
+func setsOf(elements map[datapath.Element]bool) sets {
+	s := sets{elements: elements, rules: map[datapath.Class][]datapath.Element{}}
+	for e := range elements {
+		switch {
+		case e.Set == datapath.SetMember || e.Set == datapath.SetOutside:
+			s.classes = append(s.classes, e)
+		case e.Net == containerAddr:
+			s.rules[e.Class] = append(s.rules[e.Class], e)
+		}
+	}
+	return s
+}
+
+// classOf returns a peer's class. A container's address is in a zone too, but its own element comes first.
+func (s sets) classOf(peer netip.Addr) datapath.Class {
+	class := datapath.ClassHost
+	for _, e := range s.classes {
+		if !e.Net.Contains(peer) {
+			continue
+		}
+		if e.Set == datapath.SetMember {
+			return e.Class
+		}
+		class = e.Class
+	}
+	return class
+}
+
+// passes evaluates a packet as the kernel's rules do. Each lookup sees the sets of its own moment.
+func passes(p packet, seen [lookups]sets) bool {
+	class := seen[lookUpClass].classOf(p.peer)
+	rules, shut := datapath.SetOutOf, datapath.Element{Set: datapath.SetShutOut, Net: containerAddr, Class: class}
+	if p.into {
+		rules, shut = datapath.SetInto, datapath.Element{Set: datapath.SetShutIn, Net: containerAddr}
+	}
+	for _, lookup := range []int{lookUpPort, lookUpRange, lookUpAllPorts} {
+		for _, e := range seen[lookup].rules[class] {
+			covers := e.Proto == 0 || e.Proto == p.proto && e.Port <= p.port && p.port <= e.Port+e.More
+			if e.Set == rules && lookupOf(e) == lookup && covers {
+				return !e.Deny
+			}
+		}
+	}
+	return !seen[lookUpDefault].elements[shut]
+}
+
+func lookupOf(e datapath.Element) int {
+	switch {
+	case e.Proto == 0:
+		return lookUpAllPorts
+	case e.More > 0:
+		return lookUpRange
+	default:
+		return lookUpPort
+	}
+}
+
+// atRest returns what a packet sees while nothing changes.
+func (s sets) atRest() (seen [lookups]sets) {
+	for lookup := range seen {
+		seen[lookup] = s
+	}
+	return seen
+}
+
+// views returns what a packet can see during one transaction: the commit may come before any lookup, and the set of
+// ranges may still be the old one after it.
+func views(before, after sets) (list [][lookups]sets) {
+	for commit := range lookups + 1 {
+		var seen [lookups]sets
+		for lookup := range seen {
+			seen[lookup] = before
+			if lookup >= commit {
+				seen[lookup] = after
+			}
+		}
+		list = append(list, seen)
+		seen[lookUpRange] = before
+		list = append(list, seen)
+	}
+	return list
+}
+
+// apply commits a step, and fails where the kernel would refuse it.
+func (s sets) apply(t *testing.T, step datapath.Step) sets {
+	t.Helper()
+	elements := maps.Clone(s.elements)
+	for _, e := range step.Remove {
+		if !elements[e] {
+			t.Fatalf("a step removes what is not there: %v", e)
+		}
+		delete(elements, e)
+	}
+	for _, e := range step.Add {
+		elements[e] = true
+	}
+	next := setsOf(elements)
+	for _, rules := range next.rules {
+		for i, a := range rules {
+			for _, b := range rules[:i] {
+				sameSet := a.Set == b.Set && lookupOf(a) == lookupOf(b) && a.Proto == b.Proto
+				if sameSet && a.Port <= b.Port+b.More && b.Port <= a.Port+a.More {
+					t.Fatalf("these elements overlap:\n%v\n%v", a, b)
+				}
+			}
+		}
+	}
+	return next
+}
+
+// containersOfChange has the container at containerAddr, and peers with all combinations of groups.
+func containersOfChange() (list []Container) {
+	for i, groups := range [][]string{{"a"}, nil, {"a"}, {"b"}, {"c"}, {"a", "b"}} {
+		address := netip.MustParsePrefix(fmt.Sprintf("172.18.0.%d/16", i+2))
+		list = append(list, Container{Port: fmt.Sprint("port", i), Addrs: []netip.Prefix{address}, Groups: groups})
+	}
+	return list
+}
+
+func packetsOfChange() (list []packet) {
+	peers := []netip.Addr{{}}
+	for _, c := range containersOfChange()[1:] {
+		peers = append(peers, c.Addrs[0].Addr())
+	}
+	for _, a := range []string{"10.1.0.1", "10.2.0.1", "192.168.1.7", "8.8.8.8", "9.9.9.9"} {
+		peers = append(peers, netip.MustParseAddr(a))
+	}
+	for _, peer := range peers {
+		for _, into := range []bool{true, false} {
+			list = append(list, packet{peer, into, datapath.UDP, 80}, packet{peer, into, ICMP, 0})
+			for _, port := range []uint16{0, 22, 79, 80, 81, 91} {
+				list = append(list, packet{peer, into, datapath.TCP, port})
+			}
+		}
+	}
+	return list
+}
+
+// checkChange follows packets through all steps from one policy to another, also if the change is interrupted and then
+// finished. It fails if a packet passes that both forbid, and returns those that are dropped although both allow them.
+func checkChange(t *testing.T, from, to Policy) (lost []packet) {
+	t.Helper()
+	here := containersOfChange()
+	elementsOf := func(p Policy) ([]datapath.Element, sets) {
+		list := NewTable(p, Place{Bridge: "br"}).With(here, nil).Elements(here)
+		elements := map[datapath.Element]bool{}
+		for _, e := range list {
+			elements[e] = true
+		}
+		return list, setsOf(elements)
+	}
+	_, oldSets := elementsOf(from)
+	newList, newSets := elementsOf(to)
+
+	// follow applies the steps that lead to the new policy, and returns the sets after each.
+	var moments [][lookups]sets
+	follow := func(current sets) (passed []sets) {
+		have := slices.Collect(maps.Keys(current.elements))
+		for _, step := range datapath.PolicySteps(have, newList, have) {
+			next := current.apply(t, step)
+			moments = append(moments, views(current, next)...)
+			passed = append(passed, next)
+			current = next
+		}
+		if !maps.Equal(current.elements, newSets.elements) {
+			t.Fatalf("the steps do not end at the new policy\nfrom:\n%s\nto:\n%s", from, to)
+		}
+		return passed
+	}
+	for _, interrupted := range follow(oldSets) {
+		follow(interrupted) // as repair does after a crash
+	}
+
+	for _, p := range packetsOfChange() {
+		allowed := passes(p, oldSets.atRest())
+		if allowed != passes(p, newSets.atRest()) {
+			continue
+		}
+		differs := slices.ContainsFunc(moments, func(seen [lookups]sets) bool { return passes(p, seen) != allowed })
+		switch {
+		case differs && allowed:
+			lost = append(lost, p)
+		case differs:
+			t.Fatalf("%v passes, although both policies forbid it\nfrom:\n%s\nto:\n%s", p, from, to)
+		}
+	}
+	return lost
+}
+
+func TestPolicyChangePassesNothingThatBothPoliciesForbid(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 4))
+	for range tiertest.Size(t, 200, 20) {
+		checkChange(t, random(r), random(r))
+	}
+}
+
+// While no peer changes its class, the steps lose no packet either.
+func TestPolicyChangeForSamePeersDropsNothingThatBothPoliciesAllow(t *testing.T) {
+	r := rand.New(rand.NewPCG(5, 6))
+	everyPeer, err := ParseRules("a,b,c -> lan,10.0.0.0/8,10.1.0.0/16,8.8.8.8,0.0.0.0/0,fd00::/8,64:ff9b::a00:0/104 udp 7")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range tiertest.Size(t, 100, 10) {
+		from, to := random(r), random(r)
+		from.Deny, to.Deny = slices.Concat(from.Deny, everyPeer), slices.Concat(to.Deny, everyPeer)
+		if lost := checkChange(t, from, to); len(lost) > 0 {
+			t.Fatalf("%v is dropped, although both policies allow it\nfrom:\n%s\nto:\n%s", lost[0], from, to)
+		}
+	}
+}
+
+func TestFirstRuleForGroupOrAddressDropsNothingThatStaysAllowed(t *testing.T) {
+	const closed = "policy=closed\nallow * -> a tcp 80-90\nallow a -> internet\nallow lan -> a tcp 22\n"
+	const open = "policy=open\ndeny * -> a tcp 22\n"
+	for _, c := range []struct{ policy, rule string }{
+		{closed, "allow b -> a udp 80"},
+		{closed, "allow 10.1.0.0/16 -> a icmp"},
+		{closed, "deny b -> a tcp 81"},
+		{closed, "deny a -> 8.8.8.8"},
+		{open, "deny b -> a tcp 81"},
+		{open, "deny a -> 8.8.8.8"},
+	} {
+		without, err := Parse(c.policy)
+		if err != nil {
+			t.Fatal(err)
+		}
+		with, err := Parse(c.policy + c.rule)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if lost := slices.Concat(checkChange(t, without, with), checkChange(t, with, without)); len(lost) > 0 {
+			t.Errorf("%v is dropped while %q is added to or removed from\n%s", lost[0], c.rule, c.policy)
+		}
+	}
+}

@@ -1,0 +1,225 @@
+package datapath
+
+import (
+	"cmp"
+	"slices"
+)
+
+// One transaction is not enough to change a policy. A packet's verdict takes several lookups: its peer's class, then an
+// element for its port, one for all ports, and the container's default. Each lookup sees the sets as they are at that
+// moment, and interval sets change later than the others. So a packet can miss the new deny element and the old default
+// too, and pass although both policies forbid it.
+//
+// Upstream: Linux 6.18: net/netfilter/nf_tables_api.c, nf_tables_commit and nft_set_commit_update.
+
+// A Step is one transaction of a policy change. The next step must wait until the packets that were being checked
+// during this one have their verdicts.
+type Step struct{ Add, Remove []Element }
+
+// The steps of a change, in their order. Specific elements come before general ones and go after them, as routes do, so
+// that a lookup always finds the verdict of the old policy or of the new one.
+const (
+	stepPorts    = iota // add the elements for single ports
+	stepRanges          // add the elements for ranges of ports
+	stepAllPorts        // add the elements for all ports
+	stepClasses         // move peers to their new classes, and close defaults
+	stepCleanUp         // open defaults, and remove the old elements
+	stepCount
+)
+
+// PolicySteps divides a change of policy elements into steps, during which no packet passes that both policies forbid.
+// have lists the elements before the change. Elements that are in both add and remove stay.
+//
+// What both policies allow keeps passing too, except in classes that peers join or leave: there, a packet is dropped
+// meanwhile if the two policies allow it by different elements.
+func PolicySteps(have, add, remove []Element) []Step {
+	had, wanted := setOf(have), setOf(add)
+	add = slices.DeleteFunc(slices.Clone(add), func(e Element) bool { return had[e] })
+	remove = slices.DeleteFunc(slices.Clone(remove), func(e Element) bool { return wanted[e] })
+	classes := membershipOf(have, add, remove)
+
+	steps := make([]Step, stepCount)
+	addedAt := make(map[Element]int, len(add)) // by key
+	newRanges := map[Element][]Element{}       // by portsKey
+	for _, e := range add {
+		at := classes.stepToAdd(e)
+		steps[at].Add = append(steps[at].Add, e)
+		addedAt[e.Key()] = at
+		if at == stepRanges && e.More > 0 {
+			newRanges[e.portsKey()] = append(newRanges[e.portsKey()], e)
+		}
+	}
+	// decidedFirst reports whether the first step leaves an element for a single port, with either verdict.
+	decidedFirst := func(port Element) bool {
+		opposite := port
+		opposite.Deny = !port.Deny
+		at, added := addedAt[port.Key()]
+		return had[port] || had[opposite] || added && at == stepPorts
+	}
+	for _, e := range remove {
+		at := classes.stepToRemove(e)
+		// A set takes no second value for a key, so the old one goes when the new one comes.
+		if replacedAt, replaced := addedAt[e.Key()]; replaced {
+			at = min(at, replacedAt)
+		}
+		// Nor does it take overlapping ranges. Temporary elements keep the rest of the old range until its turn.
+		if others := newRanges[e.portsKey()]; at > stepRanges && e.More > 0 && slices.ContainsFunc(others, e.portsOverlap) {
+			for _, rest := range e.portsOutside(others) {
+				if rest.More == 0 && decidedFirst(rest) {
+					continue
+				}
+				steps[rest.stepOfPorts()].Add = append(steps[rest.stepOfPorts()].Add, rest)
+				steps[at].Remove = append(steps[at].Remove, rest)
+			}
+			at = stepRanges
+		}
+		steps[at].Remove = append(steps[at].Remove, e)
+	}
+	return slices.DeleteFunc(steps, func(s Step) bool { return len(s.Add)+len(s.Remove) == 0 })
+}
+
+func setOf(elements []Element) map[Element]bool {
+	set := make(map[Element]bool, len(elements))
+	for _, e := range elements {
+		set[e] = true
+	}
+	return set
+}
+
+// membership says which classes have peers before and after a change, and which gain or lose some.
+type membership struct{ before, after, changes map[Class]bool }
+
+func membershipOf(have, add, remove []Element) membership {
+	m := membership{
+		before:  map[Class]bool{ClassHost: true, ClassUnadvertised: true},
+		after:   map[Class]bool{ClassHost: true, ClassUnadvertised: true},
+		changes: map[Class]bool{},
+	}
+	zonesChange := false
+	for _, e := range slices.Concat(add, remove) {
+		if e.classifies() {
+			m.changes[e.Class] = true
+		}
+		zonesChange = zonesChange || e.Set == SetOutside || e.Set == SetFrameZone
+	}
+	removed := setOf(remove)
+	for _, e := range have {
+		if !e.classifies() {
+			continue
+		}
+		m.before[e.Class] = true
+		if !removed[e] {
+			m.after[e.Class] = true
+		}
+		// The default class has all addresses that are not listed.
+		if zonesChange && (e.Set == SetOutsideDefault || e.Set == SetFrameZoneDefault) {
+			m.changes[e.Class] = true
+		}
+	}
+	for _, e := range add {
+		if e.classifies() {
+			m.after[e.Class] = true
+		}
+	}
+	return m
+}
+
+func (m membership) stepToAdd(e Element) int {
+	switch {
+	case !e.decidesForClass():
+		return stepClasses
+	case m.inTransition(e.Class):
+		return m.stepAroundMove(e, e.denies())
+	case e.Set == SetShutOut || e.Set == SetFrameShutOut:
+		return stepClasses
+	case e.Proto == 0:
+		return stepAllPorts
+	default:
+		return e.stepOfPorts()
+	}
+}
+
+func (m membership) stepToRemove(e Element) int {
+	switch {
+	case e.Set == SetShutIn || e.Set == SetFrameShutIn:
+		return stepCleanUp
+	case !e.decidesForClass():
+		return stepClasses
+	case m.inTransition(e.Class):
+		return m.stepAroundMove(e, !e.denies())
+	default:
+		return stepCleanUp
+	}
+}
+
+// inTransition reports whether peers join or leave a class, or it has none.
+func (m membership) inTransition(c Class) bool { return m.changes[c] || !m.before[c] }
+
+// stepAroundMove returns the step for a change in a class that peers join or leave. No peer may get what a policy allows
+// only to others. So the class changes while it is empty, or else closes before the peers move, and opens afterwards.
+func (m membership) stepAroundMove(e Element, closes bool) int {
+	switch {
+	case !m.before[e.Class]:
+		return stepRanges // any step before the move would do
+	case m.after[e.Class] && closes:
+		return e.stepOfPorts()
+	default:
+		return stepCleanUp
+	}
+}
+
+// stepOfPorts returns stepRanges for a range of ports, and otherwise stepPorts.
+func (e Element) stepOfPorts() int {
+	if e.More > 0 {
+		return stepRanges
+	}
+	return stepPorts
+}
+
+// classifies reports whether the element gives peers their class.
+func (e Element) classifies() bool { return e.Class != 0 && !e.decidesForClass() }
+
+// decidesForClass reports whether the element allows or denies traffic between a container and a class.
+func (e Element) decidesForClass() bool {
+	switch e.Set {
+	case SetInto, SetOutOf, SetShutOut, SetFrameInto, SetFrameOutOf, SetFrameShutOut:
+		return true
+	default:
+		return false
+	}
+}
+
+func (e Element) denies() bool { return e.Deny || e.Set == SetShutOut || e.Set == SetFrameShutOut }
+
+// portsKey returns what the elements have in common whose ports can overlap.
+func (e Element) portsKey() Element {
+	e.Port, e.More, e.Deny = 0, 0, false
+	return e
+}
+
+func (e Element) portsOverlap(o Element) bool {
+	return e.Port <= o.Port+o.More && o.Port <= e.Port+e.More
+}
+
+// portsOutside returns elements for those ports of e that none of the others has.
+func (e Element) portsOutside(others []Element) (rest []Element) {
+	next, last := int(e.Port), int(e.Port)+int(e.More)
+	keep := func(from, to int) {
+		if from <= to {
+			part := e
+			part.Port, part.More = uint16(from), uint16(to-from)
+			rest = append(rest, part)
+		}
+	}
+	byPort := func(a, b Element) int { return cmp.Compare(a.Port, b.Port) }
+	for _, o := range slices.SortedFunc(slices.Values(others), byPort) {
+		from, to := int(o.Port), int(o.Port)+int(o.More)
+		if to < next || from > last {
+			continue
+		}
+		keep(next, from-1)
+		next = to + 1
+	}
+	keep(next, last)
+	return rest
+}

@@ -1,0 +1,37 @@
+package kernel
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// membarrierGlobal is MEMBARRIER_CMD_GLOBAL of membarrier(2).
+	membarrierGlobal = 1
+	// awaitPacketsLimit limits the wait on a host whose processors are stalled.
+	awaitPacketsLimit = time.Second
+	// awaitPacketsGuess is the wait if the kernel refuses the call, as it does with nohz_full. The firewall takes
+	// microseconds for a packet.
+	awaitPacketsGuess = 20 * time.Millisecond
+)
+
+// AwaitPackets waits until the firewall has finished with the packets that it is checking now. It checks each within an
+// RCU read-side critical section, and membarrier(2) waits for a grace period, which usually takes some milliseconds.
+//
+// Upstream: Linux 6.18: kernel/sched/membarrier.c, MEMBARRIER_CMD_GLOBAL.
+func (*Kernel) AwaitPackets(ctx context.Context) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if _, _, errno := unix.Syscall(unix.SYS_MEMBARRIER, membarrierGlobal, 0, 0); errno != 0 {
+			time.Sleep(awaitPacketsGuess)
+		}
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	case <-time.After(awaitPacketsLimit):
+	}
+}
