@@ -130,15 +130,15 @@ func (d *Driver) applyPolicyLocked(ctx context.Context, n *network) error {
 // The caller holds n.mu, for writing if the rules change.
 func (d *Driver) replacePolicyTableLocked(ctx context.Context, n *network, old, new *policy.Table) error {
 	here := d.containers(n)
-	add, drop := old.Change(new, here)
 	var err error
-	switch {
-	case !old.SameRules(new):
-		err = d.exchangeInSteps(ctx, old.Elements(here), add, drop)
-	case len(add)+len(drop) > 0: // Only the classes of remote containers change, and a packet looks those up once.
+	if old.SameRules(new) { // Only the classes of remote containers change, and a packet looks those up once.
+		add, drop := old.Change(new, here)
+		if len(add)+len(drop) == 0 {
+			return nil // Do not store the table: Follow may have replaced it meanwhile.
+		}
 		err = d.kernel.Exchange(ctx, add, drop)
-	default:
-		return nil // Do not store the table: Follow may have replaced it meanwhile.
+	} else {
+		err = d.applySteps(ctx, datapath.PolicySteps(old.Elements(here), new.Elements(here)))
 	}
 	if err != nil {
 		return fmt.Errorf("network %s: apply the policy to its containers: %w", record.Short(n.rec.ID), err)
@@ -147,10 +147,8 @@ func (d *Driver) replacePolicyTableLocked(ctx context.Context, n *network, old, 
 	return nil
 }
 
-// exchangeInSteps adds policy elements and removes others, so that no packet passes that is forbidden both before and
-// afterwards. have lists the elements before the change. If a step fails, it undoes the earlier ones.
-func (d *Driver) exchangeInSteps(ctx context.Context, have, add, remove []datapath.Element) error {
-	steps := datapath.PolicySteps(have, add, remove)
+// applySteps applies the steps of a policy change. If one fails, it undoes the earlier ones.
+func (d *Driver) applySteps(ctx context.Context, steps []datapath.Step) error {
 	for i, step := range steps {
 		if err := d.kernel.Exchange(ctx, step.Add, step.Remove); err != nil {
 			return join(err, d.undoSteps(ctx, steps[:i]))
@@ -170,46 +168,4 @@ func (d *Driver) undoSteps(ctx context.Context, steps []datapath.Step) error {
 		d.kernel.AwaitPackets(ctx)
 	}
 	return nil
-}
-
-// exchangeLocked finishes a policy change that was interrupted: it replaces the policy elements that are wrong or no
-// longer wanted by those that are missing. If elements are only missing, it leaves them to ensureLocked.
-// The caller holds d.change, and every n.mu for writing.
-func (p *pass) exchangeLocked(ctx context.Context, have datapath.State, diff *difference) error {
-	old := filter(diff.stale.Elements, datapath.Element.Policed)
-	diff.stale.Elements = slices.DeleteFunc(diff.stale.Elements, datapath.Element.Policed)
-	if !p.d.restoring() {
-		old = append(old, p.d.outdatedRules(diff.stray.Elements)...)
-	}
-	if len(old) == 0 {
-		return nil
-	}
-	var missing []datapath.Element
-	for _, w := range diff.missing {
-		missing = append(missing, filter(w.state.Elements, datapath.Element.Policed)...)
-	}
-	for _, e := range missing {
-		p.report("%s", e)
-	}
-	return p.d.exchangeInSteps(ctx, filter(have.Elements, datapath.Element.Policed), missing, old)
-}
-
-// outdatedRules returns the stray policy elements of links and addresses that still have a policy. The others must stay
-// until their link is gone.
-func (d *Driver) outdatedRules(stray []datapath.Element) []datapath.Element {
-	stray = filter(stray, datapath.Element.Policed)
-	if len(stray) == 0 {
-		return nil
-	}
-	owner := func(e datapath.Element) datapath.Element {
-		if e.Link != "" {
-			return datapath.Element{Link: e.Link}
-		}
-		return datapath.Element{Net: e.Net}
-	}
-	policed := map[datapath.Element]bool{}
-	for _, e := range filter(objectsOf(d.wanted()).Elements, datapath.Element.Policed) {
-		policed[owner(e)] = true
-	}
-	return filter(stray, func(e datapath.Element) bool { return policed[owner(e)] })
 }

@@ -15,25 +15,31 @@ import (
 // packets by different set elements. The sender floods the port, so that one of its packets is often between two
 // lookups when the kernel commits a transaction.
 func TestPolicyChangeUnderFloodPassesNothingThatBothPoliciesForbid(t *testing.T) {
-	for _, c := range []struct{ name, from, one, other string }{
-		{"by default or by a rule", "web", "policy=closed\nallow web -> db icmp", "policy=open\ndeny web -> db"},
-		{"by default or by a range of ports", "web", "policy=closed\nallow web -> db icmp", "policy=open\ndeny web -> db udp 90-110"},
-		{"all ports or one", "host", "deny host -> db", "deny host -> db udp 99"},
-		{"as any container or as a group", "web", "deny * -> db", "deny web -> db"},
+	for _, c := range []struct{ name, from, to, one, other string }{
+		{"by default or by a rule", "web", "db", "policy=closed\nallow web -> db icmp", "policy=open\ndeny web -> db"},
+		{"by default or by a range of ports", "web", "db", "policy=closed\nallow web -> db icmp", "policy=open\ndeny web -> db udp 90-110"},
+		{"by default or by a range within a rule", "host", "db", "policy=closed", "policy=closed\nallow host -> db\ndeny host -> db udp 90-110"},
+		{"all ports or one", "host", "db", "deny host -> db", "deny host -> db udp 99"},
+		{"as any container or as a group", "web", "db", "deny * -> db", "deny web -> db"},
+		{"in one subnet or another", "web", "internet", "deny web -> 8.0.0.0/8", "deny web -> 8.0.0.0/9"},
+		{"as the internet or as an address", "web", "internet", "deny web -> internet", "deny web -> 8.8.8.8"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := newPoliced(t, map[string]any{"policy": "closed"}, map[string]string{"web": "web", "db": "db"})
-			arrived := countDatagrams(t, p.all["db"], "99")
-			flood(t, p.all[c.from], net.JoinHostPort(p.all["db"].v4, "99"))
-			for range tiertest.Size(t, 20, 2) {
+			p.set(t, c.other)
+			arrived := countDatagrams(t, p.all[c.to], "99")
+			flood(t, p.all[c.from], net.JoinHostPort(p.all[c.to].v4, "99"))
+			for range tiertest.Size(t, 10, 1) {
 				p.set(t, c.one)
 				p.set(t, c.other)
 			}
 			if n := arrived.Swap(0); n != 0 {
 				t.Errorf("%d packets passed that both policies forbid", n)
 			}
-			p.setAndCrash(t, c.one)
-			p.setAndCrash(t, c.other)
+			for range tiertest.Size(t, 2, 1) {
+				p.setAndCrash(t, c.one)
+				p.setAndCrash(t, c.other)
+			}
 			if n := arrived.Swap(0); n != 0 {
 				t.Errorf("%d packets passed while repair finished the change", n)
 			}

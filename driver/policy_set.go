@@ -61,7 +61,7 @@ func (d *Driver) FollowPolicy(ctx context.Context, vni uint32, p policy.Policy, 
 func (d *Driver) setPolicyLocked(ctx context.Context, n *network, p policy.Policy, set uint64) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	old, rec, before := n.rec, n.rec, d.wholeStateLocked(n)
+	old, rec := n.rec, n.rec
 	rec.Options.Policy, rec.PolicySet = p, set
 	if err := d.backends[rec.Mode].Validate(&rec); err != nil {
 		return err
@@ -82,21 +82,35 @@ func (d *Driver) setPolicyLocked(ctx context.Context, n *network, p policy.Polic
 		}
 	}
 	defer d.advertise(n) // Advertise whichever policy is in effect afterwards.
-	err := d.applyLiveChangeLocked(ctx, n, rec, before)
-	if err != nil {
-		ctx, cancel := cleanup(ctx)
-		defer cancel()
-		return join(err, d.applyLiveChangeLocked(ctx, n, old, d.wholeStateLocked(n)))
+	return d.changeOrRollBackLocked(ctx, n, rec)
+}
+
+// changeOrRollBackLocked gives a network whose containers run a new record, and restores the old one if that fails.
+// The caller holds d.change, and n.mu for writing.
+func (d *Driver) changeOrRollBackLocked(ctx context.Context, n *network, rec record.Network) error {
+	old, before := n.rec, d.wholeStateLocked(n)
+	policyApplied, err := d.applyLiveChangeLocked(ctx, n, rec, before)
+	if err == nil {
+		return nil
 	}
-	return nil
+	reached := d.wholeStateLocked(n)
+	if !policyApplied { // The steps back must begin with the policy that the kernel really has.
+		others := slices.DeleteFunc(slices.Clone(reached.Elements), datapath.Element.Policed)
+		reached.Elements = slices.Concat(others, filter(before.Elements, datapath.Element.Policed))
+	}
+	ctx, cancel := cleanup(ctx)
+	defer cancel()
+	_, rollbackErr := d.applyLiveChangeLocked(ctx, n, old, reached)
+	return join(err, rollbackErr)
 }
 
 // applyLiveChangeLocked writes the record of a network whose containers run, and then makes the kernel match it. No
-// packet passes meanwhile that both the old policy and the new one forbid.
+// packet passes meanwhile that both the old policy and the new one forbid. It reports whether the kernel has the
+// new policy, also after an error.
 // The caller holds d.change, and n.mu for writing.
-func (d *Driver) applyLiveChangeLocked(ctx context.Context, n *network, rec record.Network, before datapath.State) error {
+func (d *Driver) applyLiveChangeLocked(ctx context.Context, n *network, rec record.Network, before datapath.State) (policyApplied bool, err error) {
 	if err := d.saveNetworkLocked(ctx, n, rec); err != nil {
-		return err
+		return false, err
 	}
 	if n.traits.Spans { // The fast path entries for other hosts depend on the policy.
 		d.replaceRemoteLocked(n, d.cluster.Remote(rec))
@@ -109,20 +123,21 @@ func (d *Driver) applyLiveChangeLocked(ctx context.Context, n *network, rec reco
 	drop := before.Without(keep)
 	drop.Elements = slices.DeleteFunc(drop.Elements, datapath.Element.Policed)
 	if err := d.kernel.Remove(ctx, drop); err != nil { // Remove first, because fast path entries bypass the policy.
-		return err
+		return false, err
 	}
 	oldElements := filter(before.Elements, datapath.Element.Policed)
 	newElements := filter(after.Elements, datapath.Element.Policed)
-	if err := d.exchangeInSteps(ctx, oldElements, newElements, oldElements); err != nil {
-		return err
+	steps := datapath.PolicySteps(oldElements, newElements)
+	if err := d.applySteps(ctx, steps); err != nil {
+		return false, err
 	}
 	if _, err := d.kernel.Ensure(ctx, after.Minus(before)); err != nil {
-		return err
+		return true, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n.behind = false
-	return nil
+	return true, nil
 }
 
 // replaceRemoteLocked replaces a network's entries for other hosts in memory. The caller clears n.behind once the

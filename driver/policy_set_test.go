@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -175,6 +176,24 @@ func TestRefusedStepOfPolicyChangeLeavesOldPolicy(t *testing.T) {
 		}
 		r.idle()
 	}
+}
+
+// TestRollbackTakesNoStepsAfterPolicyChangeWasUndone checks that the rollback does not plan its steps from the refused
+// policy. If one of them failed, undoing the earlier ones would remove elements of the old policy.
+func TestRollbackTakesNoStepsAfterPolicyChangeWasUndone(t *testing.T) {
+	r, _ := newSpanningRig(t)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
+	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny host -> db tcp 22,80-90")); err != nil {
+		t.Fatal(err)
+	}
+	r.faults.refuse("exchange")
+	err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny host -> db tcp 20-25,85-95"))
+	r.faults.refuse("")
+	if n := strings.Count(fmt.Sprint(err), errFault.Error()); n != 1 {
+		t.Errorf("the kernel refused %d steps, want only the first of the change: %v", n, err)
+	}
+	r.idle()
 }
 
 // TestSetPolicyKeepsRefusedRemoteEntriesPending checks that entries that the kernel refused before a policy change are

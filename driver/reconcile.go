@@ -179,7 +179,7 @@ func (p *pass) applyLocked(ctx context.Context, have datapath.State) error {
 	updates, err := p.splitReaddressedLocked(ctx, &diff)
 	// Remove an old value before adding the new one: a map of the firewall accepts no second
 	// value for a key.
-	err = join(err, p.exchangeLocked(ctx, have, &diff))
+	err = join(err, p.finishPolicyChangesLocked(ctx, have, &diff))
 	err = join(err, p.removeLocked(ctx, diff.stale))
 	err = join(err, p.ensureLocked(ctx, diff.missing))
 	err = join(err, p.applyReaddressedLocked(ctx, updates))

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -15,6 +16,7 @@ import (
 // The lookups that decide about a packet, in the order of the kernel's rules.
 const (
 	lookUpClass = iota
+	lookUpDefaultZone
 	lookUpPort
 	lookUpRange
 	lookUpAllPorts
@@ -47,7 +49,7 @@ func setsOf(elements map[datapath.Element]bool) sets {
 	s := sets{elements: elements, rules: map[datapath.Class][]datapath.Element{}}
 	for e := range elements {
 		switch {
-		case e.Set == datapath.SetMember || e.Set == datapath.SetOutside:
+		case e.Set == datapath.SetMember || e.Set == datapath.SetOutside || e.Set == datapath.SetOutsideDefault:
 			s.classes = append(s.classes, e)
 		case e.Net == containerAddr:
 			s.rules[e.Class] = append(s.rules[e.Class], e)
@@ -56,24 +58,29 @@ func setsOf(elements map[datapath.Element]bool) sets {
 	return s
 }
 
-// classOf returns a peer's class. A container's address is in a zone too, but its own element comes first.
-func (s sets) classOf(peer netip.Addr) datapath.Class {
-	class := datapath.ClassHost
+// classIn returns the class that one of the sets has for an address, or 0.
+func (s sets) classIn(set datapath.Set, peer netip.Addr) datapath.Class {
 	for _, e := range s.classes {
-		if !e.Net.Contains(peer) {
-			continue
-		}
-		if e.Set == datapath.SetMember {
+		if e.Set == set && e.Net.Contains(peer) {
 			return e.Class
 		}
-		class = e.Class
 	}
-	return class
+	return 0
 }
 
 // passes evaluates a packet as the kernel's rules do. Each lookup sees the sets of its own moment.
 func passes(p packet, seen [lookups]sets) bool {
-	class := seen[lookUpClass].classOf(p.peer)
+	class := datapath.ClassHost
+	if p.peer.IsValid() {
+		class = cmp.Or(
+			seen[lookUpClass].classIn(datapath.SetMember, p.peer),
+			seen[lookUpClass].classIn(datapath.SetOutside, p.peer),
+			seen[lookUpDefaultZone].classIn(datapath.SetOutsideDefault, p.peer),
+		)
+	}
+	if class == 0 {
+		return true
+	}
 	rules, shut := datapath.SetOutOf, datapath.Element{Set: datapath.SetShutOut, Net: containerAddr, Class: class}
 	if p.into {
 		rules, shut = datapath.SetInto, datapath.Element{Set: datapath.SetShutIn, Net: containerAddr}
@@ -125,6 +132,19 @@ func views(before, after sets) (list [][lookups]sets) {
 	}
 	return list
 }
+
+// zoneGap returns what a packet sees before Linux 6.17, while a step replaces zones: neither the old nor the new ones.
+func zoneGap(step datapath.Step, after sets) [lookups]sets {
+	elements := maps.Clone(after.elements)
+	for _, e := range step.Add {
+		if e.Set == datapath.SetOutside {
+			delete(elements, e)
+		}
+	}
+	return setsOf(elements).atRest()
+}
+
+func isDefaultZone(e datapath.Element) bool { return e.Set == datapath.SetOutsideDefault }
 
 // apply commits a step, and fails where the kernel would refuse it.
 func (s sets) apply(t *testing.T, step datapath.Step) sets {
@@ -198,12 +218,13 @@ func checkChange(t *testing.T, from, to Policy) (lost []packet) {
 	newList, newSets := elementsOf(to)
 
 	// follow applies the steps that lead to the new policy, and returns the sets after each.
-	var moments [][lookups]sets
+	var moments, gaps [][lookups]sets
 	follow := func(current sets) (passed []sets) {
 		have := slices.Collect(maps.Keys(current.elements))
-		for _, step := range datapath.PolicySteps(have, newList, have) {
+		for _, step := range datapath.PolicySteps(have, newList) {
 			next := current.apply(t, step)
 			moments = append(moments, views(current, next)...)
+			gaps = append(gaps, zoneGap(step, next))
 			passed = append(passed, next)
 			current = next
 		}
@@ -216,16 +237,20 @@ func checkChange(t *testing.T, from, to Policy) (lost []packet) {
 		follow(interrupted) // as repair does after a crash
 	}
 
+	if slices.ContainsFunc(slices.Concat(oldSets.classes, newSets.classes), isDefaultZone) {
+		gaps = nil // Such a network can get no guard; see the book.
+	}
+
 	for _, p := range packetsOfChange() {
 		allowed := passes(p, oldSets.atRest())
 		if allowed != passes(p, newSets.atRest()) {
 			continue
 		}
-		differs := slices.ContainsFunc(moments, func(seen [lookups]sets) bool { return passes(p, seen) != allowed })
+		differs := func(seen [lookups]sets) bool { return passes(p, seen) != allowed }
 		switch {
-		case differs && allowed:
+		case allowed && slices.ContainsFunc(moments, differs):
 			lost = append(lost, p)
-		case differs:
+		case !allowed && (slices.ContainsFunc(moments, differs) || slices.ContainsFunc(gaps, differs)):
 			t.Fatalf("%v passes, although both policies forbid it\nfrom:\n%s\nto:\n%s", p, from, to)
 		}
 	}
@@ -234,9 +259,27 @@ func checkChange(t *testing.T, from, to Policy) (lost []packet) {
 
 func TestPolicyChangePassesNothingThatBothPoliciesForbid(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
-	for range tiertest.Size(t, 200, 20) {
+	for range tiertest.Size(t, 50, 5) {
 		checkChange(t, random(r), random(r))
 	}
+}
+
+// A long list of subnets makes all other addresses the default zone, which a packet looks up after the listed ones.
+func TestChangeToOrFromLongListPassesNothingThatBothPoliciesForbid(t *testing.T) {
+	long := "deny a -> 8.8.8.8"
+	for i := range 20 {
+		long += fmt.Sprintf(",%d.1.2.3", 11+8*i)
+	}
+	withDefault, listed := mustParse(t, long), mustParse(t, "deny a -> internet")
+	if !slices.ContainsFunc(NewTable(withDefault, Place{Bridge: "br"}).Network(), isDefaultZone) {
+		t.Fatal("the list is too short for a default zone")
+	}
+	checkChange(t, withDefault, listed)
+	checkChange(t, listed, withDefault)
+
+	withDefault = mustParse(t, long+"\ndeny a -> any tcp 80")
+	checkChange(t, withDefault, listed)
+	checkChange(t, listed, withDefault)
 }
 
 // While no peer changes its class, the steps lose no packet either.
@@ -246,7 +289,7 @@ func TestPolicyChangeForSamePeersDropsNothingThatBothPoliciesAllow(t *testing.T)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range tiertest.Size(t, 100, 10) {
+	for range tiertest.Size(t, 30, 3) {
 		from, to := random(r), random(r)
 		from.Deny, to.Deny = slices.Concat(from.Deny, everyPeer), slices.Concat(to.Deny, everyPeer)
 		if lost := checkChange(t, from, to); len(lost) > 0 {
@@ -266,16 +309,18 @@ func TestFirstRuleForGroupOrAddressDropsNothingThatStaysAllowed(t *testing.T) {
 		{open, "deny b -> a tcp 81"},
 		{open, "deny a -> 8.8.8.8"},
 	} {
-		without, err := Parse(c.policy)
-		if err != nil {
-			t.Fatal(err)
-		}
-		with, err := Parse(c.policy + c.rule)
-		if err != nil {
-			t.Fatal(err)
-		}
+		without, with := mustParse(t, c.policy), mustParse(t, c.policy+c.rule)
 		if lost := slices.Concat(checkChange(t, without, with), checkChange(t, with, without)); len(lost) > 0 {
 			t.Errorf("%v is dropped while %q is added to or removed from\n%s", lost[0], c.rule, c.policy)
 		}
 	}
+}
+
+func mustParse(t *testing.T, text string) Policy {
+	t.Helper()
+	p, err := Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
 }

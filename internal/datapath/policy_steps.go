@@ -27,16 +27,15 @@ const (
 	stepCount
 )
 
-// PolicySteps divides a change of policy elements into steps, during which no packet passes that both policies forbid.
-// have lists the elements before the change. Elements that are in both add and remove stay.
+// PolicySteps returns the steps that lead from the elements of one policy to those of another, so that no packet passes
+// that both forbid.
 //
 // What both policies allow keeps passing too, except in classes that peers join or leave: there, a packet is dropped
 // meanwhile if the two policies allow it by different elements.
-func PolicySteps(have, add, remove []Element) []Step {
-	had, wanted := setOf(have), setOf(add)
-	add = slices.DeleteFunc(slices.Clone(add), func(e Element) bool { return had[e] })
-	remove = slices.DeleteFunc(slices.Clone(remove), func(e Element) bool { return wanted[e] })
-	classes := membershipOf(have, add, remove)
+func PolicySteps(before, after []Element) []Step {
+	had := setOf(before)
+	add, remove := notIn(after, had), notIn(before, setOf(after))
+	classes := membership{before: classesOf(before), after: classesOf(after), changes: changedClasses(before, add, remove)}
 
 	steps := make([]Step, stepCount)
 	addedAt := make(map[Element]int, len(add)) // by key
@@ -75,6 +74,9 @@ func PolicySteps(have, add, remove []Element) []Step {
 		}
 		steps[at].Remove = append(steps[at].Remove, e)
 	}
+	guard := zoneGuard(before, after, remove)
+	steps[stepAllPorts].Add = append(steps[stepAllPorts].Add, guard...)
+	steps[stepCleanUp].Remove = append(steps[stepCleanUp].Remove, guard...)
 	return slices.DeleteFunc(steps, func(s Step) bool { return len(s.Add)+len(s.Remove) == 0 })
 }
 
@@ -86,42 +88,45 @@ func setOf(elements []Element) map[Element]bool {
 	return set
 }
 
+func notIn(elements []Element, set map[Element]bool) (list []Element) {
+	for _, e := range elements {
+		if !set[e] {
+			list = append(list, e)
+		}
+	}
+	return list
+}
+
 // membership says which classes have peers before and after a change, and which gain or lose some.
 type membership struct{ before, after, changes map[Class]bool }
 
-func membershipOf(have, add, remove []Element) membership {
-	m := membership{
-		before:  map[Class]bool{ClassHost: true, ClassUnadvertised: true},
-		after:   map[Class]bool{ClassHost: true, ClassUnadvertised: true},
-		changes: map[Class]bool{},
+// classesOf returns the classes that have peers.
+func classesOf(elements []Element) map[Class]bool {
+	classes := map[Class]bool{ClassHost: true, ClassUnadvertised: true}
+	for _, e := range elements {
+		if e.classifies() {
+			classes[e.Class] = true
+		}
 	}
+	return classes
+}
+
+// changedClasses returns the classes that gain or lose peers.
+func changedClasses(before, add, remove []Element) map[Class]bool {
+	classes := map[Class]bool{}
 	zonesChange := false
 	for _, e := range slices.Concat(add, remove) {
 		if e.classifies() {
-			m.changes[e.Class] = true
+			classes[e.Class] = true
 		}
-		zonesChange = zonesChange || e.Set == SetOutside || e.Set == SetFrameZone
+		zonesChange = zonesChange || e.isListedZone()
 	}
-	removed := setOf(remove)
-	for _, e := range have {
-		if !e.classifies() {
-			continue
-		}
-		m.before[e.Class] = true
-		if !removed[e] {
-			m.after[e.Class] = true
-		}
-		// The default class has all addresses that are not listed.
-		if zonesChange && (e.Set == SetOutsideDefault || e.Set == SetFrameZoneDefault) {
-			m.changes[e.Class] = true
+	for _, e := range before {
+		if zonesChange && e.isDefaultZone() { // It has all addresses that are not listed.
+			classes[e.Class] = true
 		}
 	}
-	for _, e := range add {
-		if e.classifies() {
-			m.after[e.Class] = true
-		}
-	}
-	return m
+	return classes
 }
 
 func (m membership) stepToAdd(e Element) int {
@@ -141,7 +146,7 @@ func (m membership) stepToAdd(e Element) int {
 
 func (m membership) stepToRemove(e Element) int {
 	switch {
-	case e.Set == SetShutIn || e.Set == SetFrameShutIn:
+	case e.Set == SetShutIn || e.Set == SetFrameShutIn || e.isDefaultZone():
 		return stepCleanUp
 	case !e.decidesForClass():
 		return stepClasses

@@ -22,16 +22,23 @@ const (
 //
 // Upstream: Linux 6.18: kernel/sched/membarrier.c, MEMBARRIER_CMD_GLOBAL.
 func (*Kernel) AwaitPackets(ctx context.Context) {
-	done := make(chan struct{})
+	refused := make(chan bool, 1)
 	go func() {
-		defer close(done)
-		if _, _, errno := unix.Syscall(unix.SYS_MEMBARRIER, membarrierGlobal, 0, 0); errno != 0 {
-			time.Sleep(awaitPacketsGuess)
-		}
+		_, _, errno := unix.Syscall(unix.SYS_MEMBARRIER, membarrierGlobal, 0, 0)
+		refused <- errno != 0
 	}()
+	ctx, cancel := context.WithTimeout(ctx, awaitPacketsLimit)
+	defer cancel()
 	select {
-	case <-done:
+	case mustGuess := <-refused:
+		if !mustGuess {
+			return
+		}
 	case <-ctx.Done():
-	case <-time.After(awaitPacketsLimit):
+		return
+	}
+	select {
+	case <-time.After(awaitPacketsGuess):
+	case <-ctx.Done():
 	}
 }

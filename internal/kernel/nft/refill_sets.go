@@ -76,17 +76,20 @@ func (f *Firewall) commitWithRefillLocked(deadline time.Time, less, more, remain
 		return err
 	}
 
-	// Apply the requested change. The sets to refill become empty, and their new elements go to the spare sets.
+	// Apply the requested change. The new elements go to the spare sets, and the sets to refill become empty. The kernel
+	// switches interval sets one after the other, in this order, so a packet that finds a set empty finds its spare filled.
 	f.queueFeaturesLocked(inUse)
 	added := encodedSets{}
 	for l := range remaining {
-		f.conn.FlushSet(f.rs.BySet[l].NFT())
 		added[l] = more[l]
 		delete(less, l)
 		delete(more, l)
 	}
 	if err := queueElements(f.rs.Spares, added, f.conn.SetAddElements); err != nil {
 		return err
+	}
+	for l := range remaining {
+		f.conn.FlushSet(f.rs.BySet[l].NFT())
 	}
 	if err := f.commitLocked(deadline, less, more); err != nil {
 		return err
