@@ -111,12 +111,13 @@ var downContainerCases = []remedyCase{
 	},
 	{
 		finding: "start-failed", when: "with the port of another LAN container",
-		setUp: shell(createLeasedLAN + "; start pihole --network lan -p 80:80"),
-		fault: prints("start web --network lan -p 80:80 --restart always", "a LAN container needs no -p", "choose another host port"),
-		says:  []string{"without -p", "once the host's port is free"},
-		first: shell("docker rm -f pihole; start pihole --network lan"),
-		types: []string{"docker start web"},
-		check: lanReaches(harness.Host4+":80", "web"),
+		setUp:  shell(createLeasedLAN + "; start pihole --network lan -p 80:80"),
+		fault:  prints("start web --network lan -p 80:80 --restart always", "a LAN container needs no -p", "choose another host port"),
+		says:   []string{"without -p", "once the host's port is free"},
+		first:  shell("docker rm -f pihole; start pihole --network lan"),
+		types:  []string{"docker start web"},
+		check:  lanReaches(harness.Host4+":80", "web"),
+		leaves: unpinnedOnOlderEngines,
 	},
 }
 
