@@ -15,7 +15,7 @@ import (
 // packets by different set elements. The sender floods the port, so that one of its packets is often between two
 // lookups when the kernel commits a transaction.
 func TestPolicyChangeUnderFloodPassesNothingThatBothPoliciesForbid(t *testing.T) {
-	for _, c := range []struct{ name, from, to, one, other string }{
+	for _, c := range []floodedChange{
 		{"by default or by a rule", "web", "db", "policy=closed\nallow web -> db icmp", "policy=open\ndeny web -> db"},
 		{"by default or by a range of ports", "web", "db", "policy=closed\nallow web -> db icmp", "policy=open\ndeny web -> db udp 90-110"},
 		{"by default or by a range within a rule", "host", "db", "policy=closed", "policy=closed\nallow host -> db\ndeny host -> db udp 90-110"},
@@ -24,36 +24,49 @@ func TestPolicyChangeUnderFloodPassesNothingThatBothPoliciesForbid(t *testing.T)
 		{"in one subnet or another", "web", "internet", "deny web -> 8.0.0.0/8", "deny web -> 8.0.0.0/9"},
 		{"as the internet or as an address", "web", "internet", "deny web -> internet", "deny web -> 8.8.8.8"},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			p := newPoliced(t, map[string]any{"policy": "closed"}, map[string]string{"web": "web", "db": "db"})
-			p.set(t, c.other)
-			arrived := countDatagrams(t, p.all[c.to], "99")
-			flood(t, p.all[c.from], net.JoinHostPort(p.all[c.to].v4, "99"))
-			for range tiertest.Size(t, 10, 1) {
-				p.set(t, c.one)
-				p.set(t, c.other)
-			}
-			if n := arrived.Swap(0); n != 0 {
-				t.Errorf("%d packets passed that both policies forbid", n)
-			}
-			for range tiertest.Size(t, 2, 1) {
-				p.setAndCrash(t, c.one)
-				p.setAndCrash(t, c.other)
-			}
-			if n := arrived.Swap(0); n != 0 {
-				t.Errorf("%d packets passed while repair finished the change", n)
-			}
-
-			// Control: the same packets arrive when the policy allows them.
-			p.set(t, "policy=open")
-			waittest.For(t, "the flood arrives", func() error {
-				if arrived.Load() == 0 {
-					return errors.New("nothing arrives in an open network")
-				}
-				return nil
-			})
-		})
+		t.Run(c.name, func(t *testing.T) { c.run(t, func(p testPeer) string { return p.v4 }) })
 	}
+	for _, c := range []floodedChange{
+		{"IPv6, by default or by a range of ports", "web", "db", "policy=closed\nallow web -> db icmp", "policy=open\ndeny web -> db udp 90-110"},
+		{"IPv6, in one subnet or another", "web", "internet", "deny web -> 2a00::/16", "deny web -> 2a00::/17"},
+	} {
+		t.Run(c.name, func(t *testing.T) { c.run(t, func(p testPeer) string { return p.v6 }) })
+	}
+}
+
+// floodedChange has two policies, one and other, that both forbid UDP port 99 between two peers.
+type floodedChange struct{ name, from, to, one, other string }
+
+// run switches between the policies while the sender floods the given address of the receiver.
+func (c floodedChange) run(t *testing.T, address func(testPeer) string) {
+	t.Helper()
+	p := newPoliced(t, map[string]any{"policy": "closed"}, map[string]string{"web": "web", "db": "db"})
+	p.set(t, c.other)
+	arrived := countDatagrams(t, p.all[c.to], "99")
+	flood(t, p.all[c.from], net.JoinHostPort(address(p.all[c.to]), "99"))
+	for range tiertest.Size(t, 10, 1) {
+		p.set(t, c.one)
+		p.set(t, c.other)
+	}
+	if n := arrived.Swap(0); n != 0 {
+		t.Errorf("%d packets passed that both policies forbid", n)
+	}
+	for range tiertest.Size(t, 2, 1) {
+		p.setAndCrash(t, c.one)
+		p.setAndCrash(t, c.other)
+	}
+	if n := arrived.Swap(0); n != 0 {
+		t.Errorf("%d packets passed while repair finished the change", n)
+	}
+
+	// Control: the same packets arrive when the policy allows them.
+	p.set(t, "policy=open")
+	waittest.For(t, "the flood arrives", func() error {
+		if arrived.Load() == 0 {
+			return errors.New("nothing arrives in an open network")
+		}
+		return nil
+	})
 }
 
 // setAndCrash records a policy, and restarts the plugin before the kernel has it.
