@@ -53,6 +53,7 @@ type fakeKernel struct {
 	seen       func(s datapath.State)   // seen is called by every Ensure.
 	before     func(s datapath.State)   // The callback before runs at the start of every Remove.
 	onExchange func()                   // onExchange is called before every Exchange.
+	onAwait    func()                   // onAwait is called by every AwaitPackets.
 }
 
 func newFakeKernel(f *faults) *fakeKernel {
@@ -307,7 +308,11 @@ func (k *fakeKernel) Kept(ctx context.Context) ([]datapath.Element, error) {
 
 func (k *fakeKernel) Renew(context.Context, datapath.State) error { return nil }
 
-func (k *fakeKernel) AwaitPackets(context.Context) {}
+func (k *fakeKernel) AwaitPackets(context.Context) {
+	if k.onAwait != nil {
+		k.onAwait()
+	}
+}
 
 func (k *fakeKernel) Exchange(ctx context.Context, add, remove []datapath.Element) error {
 	if err := ctx.Err(); err != nil {

@@ -282,6 +282,50 @@ func TestChangeToOrFromLongListPassesNothingThatBothPoliciesForbid(t *testing.T)
 	checkChange(t, listed, withDefault)
 }
 
+// On an existing bridge, each container's port has its own zones. Before Linux 6.17, a frame finds none of them during
+// the commit that replaces them, so the port needs a default zone meanwhile, whose class it denies.
+func TestLANIsClosedWhileZonesOfBridgePortAreReplaced(t *testing.T) {
+	here := containersOfChange()[:1]
+	elementsOf := func(text string) []datapath.Element {
+		return NewTable(mustParse(t, text), Place{Bridge: "br", LAN: true}).With(here, nil).Elements(here)
+	}
+	before := elementsOf("deny a -> 192.168.1.0/24,fd00:9::/64")
+	after := elementsOf("deny a -> 192.168.1.0/25,fd00:9::/65")
+	elements := map[datapath.Element]bool{}
+	for _, e := range before {
+		elements[e] = true
+	}
+	closes := func(s sets, zone datapath.Element) bool {
+		for e := range s.elements {
+			if e.Set == datapath.SetFrameZoneDefault && e.Link == zone.Link && e.Net.Contains(zone.Net.Addr()) {
+				into := datapath.Element{Set: datapath.SetFrameInto, Link: e.Link, Class: e.Class, Deny: true}
+				outOf := datapath.Element{Set: datapath.SetFrameOutOf, Link: e.Link, Class: e.Class, Deny: true}
+				return s.elements[into] && s.elements[outOf]
+			}
+		}
+		return false
+	}
+
+	current := setsOf(elements)
+	replaced := 0
+	for _, step := range datapath.PolicySteps(before, after) {
+		next := current.apply(t, step)
+		for _, e := range step.Remove {
+			if e.Set != datapath.SetFrameZone {
+				continue
+			}
+			replaced++
+			if !closes(current, e) || !closes(next, e) {
+				t.Errorf("no default zone closes the port while this is replaced: %v", e)
+			}
+		}
+		current = next
+	}
+	if replaced == 0 {
+		t.Error("the change replaces no zone")
+	}
+}
+
 // While no peer changes its class, the steps lose no packet either.
 func TestPolicyChangeForSamePeersDropsNothingThatBothPoliciesAllow(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))

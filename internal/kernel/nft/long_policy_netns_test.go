@@ -114,6 +114,37 @@ func TestManyPolicySubnetsAreRemovedBySetRefill(t *testing.T) {
 	}
 }
 
+// The kernel switches interval sets in the order in which a transaction names them. If the flush came first, a packet
+// could find the new subnet neither in its set nor in the spare one.
+func TestSetRefillFillsSpareSetBeforeFlush(t *testing.T) {
+	f, ns := newFirewall(t)
+	zones := zonesOf(datapath.SetOutside, "wfa", minRefillDeletions)
+	mustAdd(t, f, zones...)
+	monitor := nftables.NewMonitor(nftables.WithMonitorEventBuffer(16))
+	var transactions chan *nftables.MonitorEvents
+	var err error
+	ns.Do(func() { transactions, err = (&nftables.Conn{}).AddGenerationalMonitor(monitor) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = monitor.Close() })
+
+	changed := zones[0]
+	changed.Class++
+	if err := f.Exchange(t.Context(), []datapath.Element{changed}, zones); err != nil {
+		t.Fatal(err)
+	}
+	// No element remains that would have to be copied, so the first transaction is the one with the flush.
+	var order []nftables.MonitorEventType
+	for _, change := range (<-transactions).Changes {
+		order = append(order, change.Type)
+	}
+	want := []nftables.MonitorEventType{nftables.MonitorEventTypeNewSetElem, nftables.MonitorEventTypeDelSetElem}
+	if got := slices.Compact(order); !slices.Equal(got, want) {
+		t.Errorf("the transaction has the messages %v, want new elements and then deletions, %v", got, want)
+	}
+}
+
 // A process that ends during a refill leaves zones (classified subnets of a policy) in the spare set.
 func TestInterruptedSetRefillLosesNoSubnet(t *testing.T) {
 	old, ns := newFirewall(t)
