@@ -41,7 +41,7 @@ var twoHostCases = []remedyCase{
 		fault:   cloneSecondHost,
 		says:    []string{"on the copy"},
 		types:   []string{"weft cluster new-id", "weft set --restart"},
-		check:   startOnOverlay,
+		check:   inOrder(awaitOriginalWithoutDuplicate, startOnOverlay),
 	},
 	{ // This case is the last, because it ends the cluster.
 		finding: "port-closed", when: "for good",
@@ -108,6 +108,14 @@ func cloneSecondHost(u *siteUser) {
 	u.e.WaitPlugin(u.t)
 	fetchToken(u)
 	u.runs(`weft set "$(cat token)"`)
+}
+
+// awaitOriginalWithoutDuplicate waits until the second host has noticed that the clone with its ID is gone. Until then,
+// it gives no addresses to other hosts.
+func awaitOriginalWithoutDuplicate(u *siteUser) {
+	waittest.For(u.t, "doctor is content on the original", func() error {
+		return u.at(1).doctorIsContent("host-id-duplicate", nil)
+	})
 }
 
 const socketRisk = "whoever controls the plugin then controls the host"
