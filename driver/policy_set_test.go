@@ -166,8 +166,8 @@ func TestRefusedStepOfPolicyChangeLeavesOldPolicy(t *testing.T) {
 		steps := strings.Join(r.faults.steps, ", ")
 		r.faults.disarm()
 		if err == nil {
-			if n := strings.Count(steps, "exchange"); n != 5 {
-				t.Errorf("the change took %d transactions, want all 5: %s", n, steps)
+			if n := strings.Count(steps, "exchange"); n != 6 {
+				t.Errorf("the change took %d transactions, want 6: %s", n, steps)
 			}
 			return
 		}

@@ -15,7 +15,8 @@ import (
 
 // The lookups that decide about a packet, in the order of the kernel's rules.
 const (
-	lookUpClass = iota
+	lookUpMember = iota
+	lookUpZone
 	lookUpDefaultZone
 	lookUpPort
 	lookUpRange
@@ -73,8 +74,8 @@ func passes(p packet, seen [lookups]sets) bool {
 	class := datapath.ClassHost
 	if p.peer.IsValid() {
 		class = cmp.Or(
-			seen[lookUpClass].classIn(datapath.SetMember, p.peer),
-			seen[lookUpClass].classIn(datapath.SetOutside, p.peer),
+			seen[lookUpMember].classIn(datapath.SetMember, p.peer),
+			seen[lookUpZone].classIn(datapath.SetOutside, p.peer),
 			seen[lookUpDefaultZone].classIn(datapath.SetOutsideDefault, p.peer),
 		)
 	}
@@ -115,8 +116,8 @@ func (s sets) atRest() (seen [lookups]sets) {
 	return seen
 }
 
-// views returns what a packet can see during one transaction: the commit may come before any lookup, and the set of
-// ranges may still be the old one after it.
+// views returns what a packet can see during one transaction: the commit may come before any lookup, and the
+// interval sets may change earlier or later than the others.
 func views(before, after sets) (list [][lookups]sets) {
 	for commit := range lookups + 1 {
 		var seen [lookups]sets
@@ -127,8 +128,13 @@ func views(before, after sets) (list [][lookups]sets) {
 			}
 		}
 		list = append(list, seen)
-		seen[lookUpRange] = before
-		list = append(list, seen)
+		late := seen
+		late[lookUpRange] = before
+		early := seen
+		early[lookUpRange] = after
+		allEarly := early
+		allEarly[lookUpZone] = after
+		list = append(list, late, early, allEarly)
 	}
 	return list
 }
@@ -261,6 +267,16 @@ func TestPolicyChangePassesNothingThatBothPoliciesForbid(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range tiertest.Size(t, 50, 5) {
 		checkChange(t, random(r), random(r))
+	}
+}
+
+// On Linux 7.3, ranges and zones change before the other elements of the same transaction.
+func TestPolicyChangePassesNothingForbiddenIfIntervalSetsChangeFirst(t *testing.T) {
+	for _, c := range []struct{ name, from string }{
+		{"a denied range within a rule", "policy=closed\nallow host -> a\ndeny host -> a tcp 80-90"},
+		{"a denied subnet in an open network", "policy=open\ndeny 10.1.0.0/16 -> a"},
+	} {
+		t.Run(c.name, func(t *testing.T) { checkChange(t, mustParse(t, c.from), mustParse(t, "policy=closed")) })
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 
 // One transaction is not enough to change a policy. A packet's verdict takes several lookups: its peer's class, then an
 // element for its port, one for all ports, and the container's default. Each lookup sees the sets as they are at that
-// moment, and interval sets change later than the others. So a packet can miss the new deny element and the old default
-// too, and pass although both policies forbid it.
+// moment, and interval sets do not change together with the others: on Linux 6.18 they change later, and on 7.3 earlier.
+// So a packet can miss the new deny element and the old default too, and pass although both policies forbid it.
 //
 // Upstream: Linux 6.18: net/netfilter/nf_tables_api.c, nf_tables_commit and nft_set_commit_update.
 
@@ -22,8 +22,10 @@ const (
 	stepPorts    = iota // add the elements for single ports
 	stepRanges          // add the elements for ranges of ports
 	stepAllPorts        // add the elements for all ports
-	stepClasses         // move peers to their new classes, and close defaults
-	stepCleanUp         // open defaults, and remove the old elements
+	stepDefaults        // close the containers' defaults, and add default zones
+	stepClasses         // move peers to their new classes
+	stepCleanUp         // open defaults, and remove the old elements for all ports
+	stepOldPorts        // remove the old elements for single ports and ranges
 	stepCount
 )
 
@@ -37,11 +39,21 @@ func PolicySteps(before, after []Element) []Step {
 	add, remove := notIn(after, had), notIn(before, setOf(after))
 	classes := membership{before: classesOf(before), after: classesOf(after), changes: changedClasses(before, add, remove)}
 
+	hadDefaultZone := map[Element]bool{} // by key
+	for _, e := range remove {
+		if e.isDefaultZone() {
+			hadDefaultZone[e.Key()] = true
+		}
+	}
+
 	steps := make([]Step, stepCount)
 	addedAt := make(map[Element]int, len(add)) // by key
 	newRanges := map[Element][]Element{}       // by portsKey
 	for _, e := range add {
 		at := classes.stepToAdd(e)
+		if e.isDefaultZone() && !hadDefaultZone[e.Key()] { // It must be there before the zones that it stands for go.
+			at = stepDefaults
+		}
 		steps[at].Add = append(steps[at].Add, e)
 		addedAt[e.Key()] = at
 		if at == stepRanges && e.More > 0 {
@@ -131,6 +143,8 @@ func changedClasses(before, add, remove []Element) map[Class]bool {
 
 func (m membership) stepToAdd(e Element) int {
 	switch {
+	case e.Set == SetShutIn || e.Set == SetFrameShutIn:
+		return stepDefaults
 	case !e.decidesForClass():
 		return stepClasses
 	case m.inTransition(e.Class):
@@ -152,8 +166,10 @@ func (m membership) stepToRemove(e Element) int {
 		return stepClasses
 	case m.inTransition(e.Class):
 		return m.stepAroundMove(e, !e.denies())
-	default:
+	case e.Proto == 0:
 		return stepCleanUp
+	default:
+		return stepOldPorts
 	}
 }
 
