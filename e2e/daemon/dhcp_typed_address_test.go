@@ -5,6 +5,7 @@ package daemon
 import (
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 )
@@ -74,4 +75,19 @@ func TestTypedAddressIsRefusedIfServerReservesAnotherForMAC(t *testing.T) {
 	l.contains("the first start", l.runOnce(pool, "nas", typed, mac), reserved)
 	l.contains("the second start", l.runOnce(pool, "nas", typed, mac), reserved)
 	l.want("the reserved address", l.runOnce(pool, "nas", reserved, mac), "")
+}
+
+// udhcpd holds the offer from which weft has learnt the subnet. With a range of two, it is one of the typed addresses.
+func TestTypedAddressIsGrantedAfterItWasOfferedToSubnetProbe(t *testing.T) {
+	t.Parallel()
+	const first, second = "10.77.0.150", "10.77.0.151"
+	l := newLAN(t)
+	l.config.First = netip.MustParseAddr(first)
+	l.config.Last = netip.MustParseAddr(second)
+	l.config.OfferTime = time.Hour
+	dhcptest.Start(t, dhcptest.Udhcpd, l.router, l.config)
+	l.start()
+	pool, _, _ := l.pool("10.77.0.0/24", `"dhcp":"lan0"`)
+	l.want("the first address", l.request(pool, first, "pihole"), first+"/24")
+	l.want("the second address", l.request(pool, second, "adguard"), second+"/24")
 }

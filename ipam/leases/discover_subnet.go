@@ -31,7 +31,7 @@ func NoGateway(subnet netip.Prefix) netip.Prefix {
 func (h *Host) DiscoverSubnet(
 	ctx context.Context, link string, client dhcp.Identity, given netip.Prefix, host []netip.Prefix,
 ) (subnet, router netip.Prefix, err error) {
-	l, err := h.Offer(ctx, link, client, false)
+	l, err := h.probe(ctx, link, client, false)
 	if err != nil && given.IsValid() {
 		h.log.WithError(err).Warnf("subnet %s is used as given, and has no gateway unless --gateway names one: asking the DHCP server on %s failed",
 			given, link)
@@ -86,7 +86,7 @@ func discoveryError(link string, err error) error {
 
 // Router queries the DHCP server on a link for the router of a subnet.
 func (h *Host) Router(ctx context.Context, link string, client dhcp.Identity, subnet netip.Prefix) (netip.Addr, error) {
-	l, err := h.Offer(ctx, link, client, subnet.Addr().Is6())
+	l, err := h.probe(ctx, link, client, subnet.Addr().Is6())
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("gateway: %w; or set --gateway", err)
 	}
@@ -105,7 +105,7 @@ const lanBits = 64
 // routes, and requests another one forever if they overlap. In that case, DiscoverSubnet6 returns an error, and the
 // user has to give the subnet.
 func (h *Host) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Identity, host []netip.Prefix) (netip.Prefix, error) {
-	l, err := h.Offer(ctx, link, client, true)
+	l, err := h.probe(ctx, link, client, true)
 	if err != nil {
 		return netip.Prefix{}, discoveryError(link, err)
 	}

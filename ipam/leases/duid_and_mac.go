@@ -70,6 +70,7 @@ type Host struct {
 	replaced duid.List    // see [Host.Replaced]
 
 	presentNames sync.Map // see [Host.NotePresentName]
+	probed       probeOffers
 
 	totalMu sync.Mutex // totalMu guards total
 	total   Counts     // the counts of all pools, including deleted ones

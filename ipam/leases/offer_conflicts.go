@@ -38,9 +38,13 @@ func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, fi
 	}
 	var l dhcp.Lease
 	b.retireReplacedLeases()
+	h.turnDownProbeOffer(ctx, b.link, s, want)
 	err := b.sendDueReleases(ctx, s, want)
 	if err == nil {
 		l, err = h.AcquireAfter(ctx, b.link, s, want, b.subnet, first)
+	}
+	if err == nil {
+		h.forgetProbeOffer(b.link, l.Address.Addr()) // a server that grants the address holds no offer of it
 	}
 	h.noteAnswer(b.link, six, err, short)
 	b.forgetIfPrefixChanged(ctx, err)

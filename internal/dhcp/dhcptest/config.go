@@ -1,6 +1,7 @@
 package dhcptest
 
 import (
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 // dnsmasq needs no configuration file: everything is in the arguments.
@@ -219,7 +221,8 @@ func (s *Server) udhcpd() []string {
 	var b strings.Builder
 	line := func(format string, arg ...any) { fmt.Fprintf(&b, format+"\n", arg...) }
 	line("start %s\nend %s\ninterface %s", c.First, c.Last, c.Link)
-	line("auto_time 0\nmin_lease 1\noffer_time 2")
+	line("auto_time 0\nmin_lease 1")
+	line("offer_time %d", int(cmp.Or(c.OfferTime, 2*time.Second).Seconds()))
 	line("lease_file %s\npidfile %s", filepath.Join(s.dir, "leases"), filepath.Join(s.dir, "udhcpd.pid"))
 	script := s.write("copy", "#!/bin/sh\ncp $1 $1.part && mv $1.part $1.whole\n") // Server.written reads the copy of the lease file that this script makes
 	if err := os.Chmod(script, 0o700); err != nil {

@@ -52,6 +52,9 @@ type Config struct {
 	Authoritative bool      // whether the server refuses unknown leases instead of ignoring them
 	Failover      *Failover // only for dhcpd over IPv4
 	Tree          string    // only for networkd: the folder that hack/managers.sh prints
+
+	// OfferTime is how long udhcpd holds an offer, in whole seconds; 0 means 2 s.
+	OfferTime time.Duration
 }
 
 // Failover makes a dhcpd one of a pair that shares the range.
