@@ -155,7 +155,7 @@ func TestRefusedStepOfPolicyChangeLeavesOldPolicy(t *testing.T) {
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
 	r.must("CreateEndpoint", inGroups(ep2, "10.1.0.3/24", "web"))
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny web -> db tcp 80-90")); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny web -> db tcp 80-90\ndeny db -> host")); err != nil {
 		t.Fatal(err)
 	}
 	before := r.kernel.text()
@@ -166,8 +166,8 @@ func TestRefusedStepOfPolicyChangeLeavesOldPolicy(t *testing.T) {
 		steps := strings.Join(r.faults.steps, ", ")
 		r.faults.disarm()
 		if err == nil {
-			if n := strings.Count(steps, "exchange"); n != 6 {
-				t.Errorf("the change took %d transactions, want 6: %s", n, steps)
+			if n := strings.Count(steps, "exchange"); n != 7 {
+				t.Errorf("the change took %d transactions, want 7: %s", n, steps)
 			}
 			return
 		}

@@ -37,7 +37,10 @@ func (p packet) String() string {
 	return fmt.Sprintf("a packet with peer %v, into: %t, protocol %d, port %d", p.peer, p.into, p.proto, p.port)
 }
 
-var containerAddr = netip.MustParsePrefix("172.18.0.2/32")
+var (
+	containerAddr    = netip.MustParsePrefix("172.18.0.2/32")
+	unadvertisedAddr = netip.MustParseAddr("172.18.9.9") // in the network's subnet, but no container's
+)
 
 // sets holds the elements that are in the kernel at one moment.
 type sets struct {
@@ -79,9 +82,13 @@ func passes(p packet, seen [lookups]sets) bool {
 			seen[lookUpDefaultZone].classIn(datapath.SetOutsideDefault, p.peer),
 		)
 	}
-	if class == 0 {
-		return true
+	if p.peer == unadvertisedAddr && !p.into && !passesInClass(p, datapath.ClassUnadvertised, seen) {
+		return false
 	}
+	return class == 0 || passesInClass(p, class, seen)
+}
+
+func passesInClass(p packet, class datapath.Class, seen [lookups]sets) bool {
 	rules, shut := datapath.SetOutOf, datapath.Element{Set: datapath.SetShutOut, Net: containerAddr, Class: class}
 	if p.into {
 		rules, shut = datapath.SetInto, datapath.Element{Set: datapath.SetShutIn, Net: containerAddr}
@@ -189,7 +196,7 @@ func containersOfChange() (list []Container) {
 }
 
 func packetsOfChange() (list []packet) {
-	peers := []netip.Addr{{}}
+	peers := []netip.Addr{{}, unadvertisedAddr}
 	for _, c := range containersOfChange()[1:] {
 		peers = append(peers, c.Addrs[0].Addr())
 	}
@@ -211,9 +218,16 @@ func packetsOfChange() (list []packet) {
 // finished. It fails if a packet passes that both forbid, and returns those that are dropped although both allow them.
 func checkChange(t *testing.T, from, to Policy) (lost []packet) {
 	t.Helper()
+	return checkRoutedChange(t, from, to, nil)
+}
+
+// checkRoutedChange is checkChange for a routed network in a cluster, unless there are no subnets.
+func checkRoutedChange(t *testing.T, from, to Policy, subnets []netip.Prefix) (lost []packet) {
+	t.Helper()
 	here := containersOfChange()
 	elementsOf := func(p Policy) ([]datapath.Element, sets) {
-		list := NewTable(p, Place{Bridge: "br"}).With(here, nil).Elements(here)
+		table := NewRoutedTable(p, Place{Bridge: "br"}, subnets)
+		list := table.With(here, map[netip.Addr]Party{}).Elements(here)
 		elements := map[datapath.Element]bool{}
 		for _, e := range list {
 			elements[e] = true
@@ -267,6 +281,20 @@ func TestPolicyChangePassesNothingThatBothPoliciesForbid(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range tiertest.Size(t, 50, 5) {
 		checkChange(t, random(r), random(r))
+	}
+}
+
+// One policy forbids the packet by the class of unadvertised addresses, and the other by the address's zone.
+func TestPolicyChangePassesNothingForbiddenToUnadvertisedAddress(t *testing.T) {
+	subnets := []netip.Prefix{netip.MustParsePrefix("172.18.0.0/16")}
+	byClass := mustParse(t, "policy=closed")
+	byZone := mustParse(t, "policy=closed\nallow a -> b tcp 80\ndeny a -> "+unadvertisedAddr.String())
+	checkRoutedChange(t, byClass, byZone, subnets)
+	checkRoutedChange(t, byZone, byClass, subnets)
+
+	r := rand.New(rand.NewPCG(7, 8))
+	for range tiertest.Size(t, 20, 2) {
+		checkRoutedChange(t, random(r), random(r), subnets)
 	}
 }
 
@@ -339,6 +367,27 @@ func TestLANIsClosedWhileZonesOfBridgePortAreReplaced(t *testing.T) {
 	}
 	if replaced == 0 {
 		t.Error("the change replaces no zone")
+	}
+}
+
+// Zones may change before the other elements of a transaction, so a port must close before it loses a denied zone.
+func TestBridgePortClosesBeforeItsDeniedZoneIsRemoved(t *testing.T) {
+	here := containersOfChange()[:1]
+	elementsOf := func(text string) []datapath.Element {
+		return NewTable(mustParse(t, text), Place{Bridge: "br", LAN: true}).With(here, nil).Elements(here)
+	}
+	steps := datapath.PolicySteps(elementsOf("deny 192.168.1.0/24 -> a"), elementsOf("policy=closed"))
+	inSet := func(set datapath.Set) func(datapath.Element) bool {
+		return func(e datapath.Element) bool { return e.Set == set }
+	}
+	closes := slices.IndexFunc(steps, func(s datapath.Step) bool {
+		return slices.ContainsFunc(s.Add, inSet(datapath.SetFrameShutIn))
+	})
+	removesZone := slices.IndexFunc(steps, func(s datapath.Step) bool {
+		return slices.ContainsFunc(s.Remove, inSet(datapath.SetFrameZone))
+	})
+	if closes < 0 || removesZone <= closes {
+		t.Errorf("step %d closes the port, and step %d removes its zone", closes, removesZone)
 	}
 }
 

@@ -10,7 +10,8 @@ import (
 // moment, and interval sets do not change together with the others: on Linux 6.18 they change later, and on 7.3 earlier.
 // So a packet can miss the new deny element and the old default too, and pass although both policies forbid it.
 //
-// Upstream: Linux 6.18: net/netfilter/nf_tables_api.c, nf_tables_commit and nft_set_commit_update.
+// Upstream: Linux 6.18: net/netfilter/nf_tables_api.c, nf_tables_commit and nft_set_commit_update. The order on 7.3 is
+// inferred from the packets that passed there.
 
 // A Step is one transaction of a policy change. The next step must wait until the packets that were being checked
 // during this one have their verdicts.
@@ -33,8 +34,52 @@ const (
 // that both forbid.
 //
 // What both policies allow keeps passing too, except in classes that peers join or leave: there, a packet is dropped
-// meanwhile if the two policies allow it by different elements.
+// meanwhile if the two policies allow it by different elements. The same holds for ClassUnadvertised.
 func PolicySteps(before, after []Element) []Step {
+	// A packet to an unadvertised address must pass the elements of that class, and then those of its zone. Each policy
+	// may forbid it by only one of them. So the class closes before all other steps, and opens after them.
+	oldUnadvertised, oldRest := splitUnadvertised(before)
+	newUnadvertised, newRest := splitUnadvertised(after)
+	meanwhile := allowedByBoth(oldUnadvertised, newUnadvertised)
+	return slices.Concat(
+		orderedSteps(oldUnadvertised, meanwhile),
+		orderedSteps(oldRest, newRest),
+		orderedSteps(meanwhile, newUnadvertised),
+	)
+}
+
+// splitUnadvertised separates the elements of ClassUnadvertised from the rest.
+func splitUnadvertised(elements []Element) (unadvertised, rest []Element) {
+	rest = make([]Element, 0, len(elements))
+	for _, e := range elements {
+		if e.Class == ClassUnadvertised {
+			unadvertised = append(unadvertised, e)
+		} else {
+			rest = append(rest, e)
+		}
+	}
+	return unadvertised, rest
+}
+
+// allowedByBoth returns the elements that two lists share, and those of either that deny. They cannot overlap, because
+// ClassUnadvertised is denied only as a whole.
+func allowedByBoth(a, b []Element) (list []Element) {
+	inB := setOf(b)
+	for _, e := range a {
+		if inB[e] || e.denies() {
+			list = append(list, e)
+		}
+	}
+	for _, e := range notIn(b, setOf(a)) {
+		if e.denies() {
+			list = append(list, e)
+		}
+	}
+	return list
+}
+
+// orderedSteps returns the steps of a change for packets that are checked against one class.
+func orderedSteps(before, after []Element) []Step {
 	had := setOf(before)
 	add, remove := notIn(after, had), notIn(before, setOf(after))
 	classes := membership{before: classesOf(before), after: classesOf(after), changes: changedClasses(before, add, remove)}
