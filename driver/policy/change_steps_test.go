@@ -298,6 +298,20 @@ func TestPolicyChangePassesNothingForbiddenToUnadvertisedAddress(t *testing.T) {
 	}
 }
 
+func TestPolicyChangeKeepsAllowedPortOfUnadvertisedAddressOpen(t *testing.T) {
+	subnets := []netip.Prefix{netip.MustParsePrefix("172.18.0.0/16")}
+	const open = "deny a -> 8.8.8.8\n"
+	const closed = open + "policy=closed\nallow a -> b tcp 80\n"
+	request := packet{peer: unadvertisedAddr, proto: datapath.TCP, port: 80}
+	for _, text := range []string{open, closed + "allow a -> b tcp 22"} {
+		one, other := mustParse(t, closed), mustParse(t, text)
+		lost := slices.Concat(checkRoutedChange(t, one, other, subnets), checkRoutedChange(t, other, one, subnets))
+		if slices.Contains(lost, request) {
+			t.Errorf("%v is dropped during a change to or from\n%s", request, text)
+		}
+	}
+}
+
 // On Linux 7.3, ranges and zones change before the other elements of the same transaction.
 func TestPolicyChangePassesNothingForbiddenIfIntervalSetsChangeFirst(t *testing.T) {
 	for _, c := range []struct{ name, from string }{

@@ -2,6 +2,7 @@ package datapath
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 )
 
@@ -34,7 +35,7 @@ const (
 // that both forbid.
 //
 // What both policies allow keeps passing too, except in classes that peers join or leave: there, a packet is dropped
-// meanwhile if the two policies allow it by different elements. The same holds for ClassUnadvertised.
+// meanwhile if the two policies allow it by different elements. ClassUnadvertised is such an exception too.
 func PolicySteps(before, after []Element) []Step {
 	// A packet to an unadvertised address must pass the elements of that class, and then those of its zone. Each policy
 	// may forbid it by only one of them. So the class closes before all other steps, and opens after them.
@@ -61,21 +62,33 @@ func splitUnadvertised(elements []Element) (unadvertised, rest []Element) {
 	return unadvertised, rest
 }
 
-// allowedByBoth returns the elements that two lists share, and those of either that deny. They cannot overlap, because
-// ClassUnadvertised is denied only as a whole.
+// allowedByBoth returns elements of ClassUnadvertised that allow no more than a, and no more than b. Where only one list
+// closes the class for a container, these are that list's elements. Where both do, they are the shared ones.
 func allowedByBoth(a, b []Element) (list []Element) {
-	inB := setOf(b)
+	inA, inB := setOf(a), setOf(b)
+	closedByA, closedByB := closedContainers(a), closedContainers(b)
 	for _, e := range a {
-		if inB[e] || e.denies() {
+		if inB[e] || !closedByB[e.Net] {
 			list = append(list, e)
 		}
 	}
-	for _, e := range notIn(b, setOf(a)) {
-		if e.denies() {
+	for _, e := range notIn(b, inA) {
+		if closedByB[e.Net] && !closedByA[e.Net] {
 			list = append(list, e)
 		}
 	}
 	return list
+}
+
+// closedContainers returns the addresses of the containers that reach a class only where an element allows it.
+func closedContainers(ofClass []Element) map[netip.Prefix]bool {
+	closed := map[netip.Prefix]bool{}
+	for _, e := range ofClass {
+		if e.Set == SetShutOut {
+			closed[e.Net] = true
+		}
+	}
+	return closed
 }
 
 // orderedSteps returns the steps of a change for packets that are checked against one class.
