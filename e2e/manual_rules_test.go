@@ -188,6 +188,9 @@ func TestManualsRulesWorkBesideTailscale(t *testing.T) {
 	for _, order := range chainOrders {
 		t.Run(string(order), func(t *testing.T) {
 			h.order = order
+			// The previous round has removed its rules, so the plugin may be about to remove its hook. That would
+			// renumber FORWARD while placeChains counts the rules.
+			h.Reconcile(t)
 			h.placeChains(t, order)
 			t.Run("VPN clients and LAN containers", h.checkRuleAgainstVPNClients)
 			t.Run("tailnet and host_firewall", h.checkRuleAgainstTailnet)
