@@ -97,6 +97,15 @@ func TestIPsecRekeyingLosesNoTraffic(t *testing.T) {
 	a.reach(b)
 	b.reach(a)
 	streams := []*datagramCounter{newDatagramCounter(t, a, b), newDatagramCounter(t, b, a)}
+	defer func() {
+		if !t.Failed() {
+			return
+		}
+		for i, h := range all {
+			t.Logf("host %d: sent %d datagrams, of which %d arrived; its XFRM drop counters:\n%s",
+				i, streams[i].sent.Load(), streams[i].received.Load(), h.ns.Exec("cat", "/proc/net/xfrm_stat"))
+		}
+	}()
 	spis := func() string {
 		return fmt.Sprint(regexp.MustCompile(`spi 0x\w+`).FindAllString(a.ns.Exec("ip", "xfrm", "policy"), -1))
 	}
