@@ -28,6 +28,9 @@ given settings. An installed plugin is upgraded, and keeps its records and its o
 command is copied to /usr/local/bin, unless a package has it or that directory is read-only.
 Its manual, man pages and completion go to /usr/local/share, or to the prefix of --bin-dir.
 
+Before an upgrade, it names the networks and firewall rules of this host that need a step from you.
+To see only that, add --dry-run.
+
 Damaged files of the plugin are replaced. If the power fails before the command ends, repeat it.
 
 It refuses to replace a plugin that has a higher version number. To go back, use weft upgrade.

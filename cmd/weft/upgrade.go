@@ -59,6 +59,8 @@ manual, man pages and completion that weft install has added become the bundle's
 			return s.await(ctx, settings.AdminSocket(plugin))
 		}
 		host := p.settingsHost(client, steps.Runner{Out: p.err})
+		in := install.Installation{Host: host, Name: name, Bundle: args[0]}
+		in.PrintUpgradeNotes(c.Context(), plugin)
 		finish := host.WatchRestart(c.Context(), plugin)
 		err = upgrade.Run(c.Context(), plugin, args[0], works, host.Warn)
 		if s.Phase == hoststatus.Serving { // The plugin has restarted, in one version or the other.
@@ -67,7 +69,7 @@ manual, man pages and completion that weft install has added become the bundle's
 		if err != nil {
 			return err
 		}
-		renewManual(c.Context(), install.Installation{Host: host, Bundle: args[0]})
+		renewManual(c.Context(), in)
 		_, err = fmt.Fprintln(p.out, terminal.Printable(fmt.Sprintf("plugin %s runs version %s (commit %s)", plugin.Name, s.Version, s.Commit)))
 		return err
 	}

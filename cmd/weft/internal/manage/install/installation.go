@@ -115,6 +115,7 @@ func (in Installation) replacePlugin(ctx context.Context, plugin *engine.Managed
 		return nil, fmt.Errorf("bundle %s: %w", in.Bundle, err)
 	}
 	planned.Enabled = true
+	in.PrintUpgradeNotes(ctx, plugin)
 	if damage := pluginfiles.Check(plugin.Dir); damage != nil {
 		in.Host.Warn(fmt.Sprintf("plugin %s is damaged: %v; the bundle replaces its files", in.Name, damage))
 	}
