@@ -21,7 +21,8 @@ import (
 // while a service's tasks run.
 func TestBundleInstallsAndUpgradesOnSwarmLeader(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeSwarmLeader, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable, releaseWithoutUpgrade)
+	releasetest.ForEach(t, upgradeSwarmLeader, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
+		releasetest.FirstStable, releaseWithoutUpgrade)
 }
 
 func upgradeSwarmLeader(t *testing.T, commit string) {

@@ -307,7 +307,7 @@ func TestDNSDefaultRouteKeepsNamesAndPortsBesideSecondNetwork(t *testing.T) {
 func TestDNSDefaultRouteSurvivesGoingBack(t *testing.T) {
 	harness.OnlyNightly(t, "two upgrades")
 	t.Parallel()
-	earlier := releasetest.Bundle(t, releasetest.Last)
+	earlier := releasetest.Bundle(t, releasetest.ThirdStable)
 	h := newLimitedHost(t)
 	upgrade := func(bundle string) {
 		t.Helper()

@@ -121,7 +121,8 @@ func (h installHost) firewallCmd(t *testing.T, args ...string) string {
 
 func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, installOverRelease, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable, releaseWithoutUpgrade)
+	releasetest.ForEach(t, installOverRelease, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
+		releasetest.FirstStable, releaseWithoutUpgrade)
 }
 
 func installOverRelease(t *testing.T, commit string) {
@@ -214,7 +215,7 @@ func TestInstallAddsManPagesAndCompletion(t *testing.T) {
 func TestCommandOfEarlierReleaseUpgradesWithThisBundle(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "an upgrade by the command of an earlier release")
-	releasetest.ForEach(t, upgradeByEarlierCommand, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable)
+	releasetest.ForEach(t, upgradeByEarlierCommand, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable, releasetest.FirstStable)
 }
 
 func upgradeByEarlierCommand(t *testing.T, commit string) {

@@ -25,7 +25,8 @@ func TestInstallKeepsNewerPluginAndUpgradeGoesBack(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "five upgrades; before landing, see TestOnlyLowerNumbersAreRefused")
 	const releaseWithoutNumber = "8b09e6bb"
-	releasetest.ForEach(t, keepNewerAndGoBack, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable, releaseWithoutNumber)
+	releasetest.ForEach(t, keepNewerAndGoBack, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
+		releasetest.FirstStable, releaseWithoutNumber)
 }
 
 func keepNewerAndGoBack(t *testing.T, commit string) {

@@ -176,12 +176,9 @@ func TestSavedRulesetDoesNotClaimAdministratorsIPv6Forwarding(t *testing.T) {
 	h.wantRouter(t, "after the last container")
 }
 
-// releaseWithUnsignedIPv6Forwarding turns IPv6 forwarding on with a 2, which only its set yielding proves to be weft's.
-const releaseWithUnsignedIPv6Forwarding = "e2dd924e"
-
 func TestUnsignedIPv6ForwardingStaysGuardedAndEndsAfterUpgrade(t *testing.T) {
 	t.Parallel()
-	earlier := releasetest.Bundle(t, releaseWithUnsignedIPv6Forwarding)
+	earlier := releasetest.Bundle(t, releasetest.ThirdStable) // Only its set yielding proves that its 2 in the sysctl is weft's.
 	h := newTransitHost(t, nil)
 	replacePluginFiles(t, h.Engine, earlier)
 	h.startWeb(t)

@@ -63,7 +63,7 @@ func wantDowngradeRefused(t *testing.T, e *harness.Engine, bundle string) {
 func TestContainerWithoutGroupOptionStaysDenied(t *testing.T) {
 	t.Parallel()
 	needContainerNames(t)
-	releasetest.ForEach(t, loseGroupOptionAfterUpgrade, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable)
+	releasetest.ForEach(t, loseGroupOptionAfterUpgrade, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable, releasetest.FirstStable)
 }
 
 func loseGroupOptionAfterUpgrade(t *testing.T, commit string) {

@@ -17,7 +17,7 @@ import (
 // win over one that derives from the board, or the router would see new clients.
 func TestUpgradeAndRebootKeepDHCPAddresses(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeAndReboot, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable)
+	releasetest.ForEach(t, upgradeAndReboot, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable, releasetest.FirstStable)
 }
 
 func upgradeAndReboot(t *testing.T, commit string) {

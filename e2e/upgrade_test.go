@@ -28,7 +28,8 @@ const releaseWithoutUpgrade = "278611b"
 // leaves the version as it is.
 func TestUpgradeAndDowngradeLoseNoTraffic(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeAndDowngrade, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable, releasetest.OldestInCluster)
+	releasetest.ForEach(t, upgradeAndDowngrade, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
+		releasetest.FirstStable, releasetest.OldestInCluster)
 }
 
 func upgradeAndDowngrade(t *testing.T, commit string) {
@@ -91,7 +92,7 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 		}}, change{"a bundle that does not start", first, func() { failsToUpgrade(t, e, `"/weft"`, `"/missing"`, "/missing") }},
 			change{"this version in a bundle again", release.Version, unpack})
 	}
-	if commit != releasetest.Last {
+	if commit != releasetest.Last && commit != releasetest.ThirdStable {
 		allowRouteMoves(e, len(changes))
 	}
 	for _, c := range changes {

@@ -228,7 +228,8 @@ func known(v, by any) any {
 // Both releases can read the records, because new fields are omitted while they are empty.
 func TestDowngradeKeepsNetworksAndContainers(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, downgradeAndUpgrade, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable, releasetest.OldestInCluster)
+	releasetest.ForEach(t, downgradeAndUpgrade, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
+		releasetest.FirstStable, releasetest.OldestInCluster)
 }
 
 func downgradeAndUpgrade(t *testing.T, commit string) {

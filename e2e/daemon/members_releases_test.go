@@ -125,7 +125,7 @@ func TestForgetAndLeaveBesideEarlierRelease(t *testing.T) {
 
 func TestHostGetsItsShareFromEarlierRelease(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, getShareFromRelease, releasetest.Last, releasetest.SecondStable)
+	releasetest.ForEach(t, getShareFromRelease, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable)
 }
 
 func getShareFromRelease(t *testing.T, commit string) {

@@ -285,8 +285,8 @@ func (x *twoReleases) agree(when string) {
 func TestHostsOfTwoReleasesInteroperate(t *testing.T) {
 	t.Parallel()
 	const withoutRoutedGroups = "345d24dc"
-	releasetest.ForEach(t, interoperate, releasetest.Last, releasetest.SecondStable, releasetest.FirstStable,
-		withoutRoutedGroups, releasetest.OldestInCluster)
+	releasetest.ForEach(t, interoperate, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
+		releasetest.FirstStable, withoutRoutedGroups, releasetest.OldestInCluster)
 }
 
 func interoperate(t *testing.T, commit string) {

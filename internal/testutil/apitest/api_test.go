@@ -140,7 +140,7 @@ func TestExportedAPIKeepsNamesOfEarlierReleases(t *testing.T) {
 	tiertest.OnlyNightly(t, "type-checks the releases before the last one, which has their names")
 	current := loadAPI(t, "../../..")
 
-	for _, release := range []string{"0ed34a03", "345d24dc", "8b09e6bb", releasetest.FirstStable, releasetest.SecondStable} {
+	for _, release := range []string{"0ed34a03", "345d24dc", "8b09e6bb", releasetest.FirstStable, releasetest.SecondStable, releasetest.ThirdStable} {
 		current.checkNamesOf(t, release)
 	}
 

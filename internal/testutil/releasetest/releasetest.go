@@ -25,8 +25,10 @@ import (
 )
 
 const (
-	// Last is the last release, 1.2.0. The source can have the same number, so tell them apart by the commit.
-	Last = "e2dd924e"
+	// Last is the last release, 1.3.0. The source can have the same number, so tell them apart by the commit.
+	Last = "9c8e5143"
+	// ThirdStable is release 1.2.0.
+	ThirdStable = "e2dd924e"
 	// SecondStable is release 1.1.0.
 	SecondStable = "2f853fcc"
 	// FirstStable is release 1.0.0.
