@@ -110,6 +110,8 @@ type Driver struct {
 	addressedAt time.Time
 	// restoreDeadline is when a restore that has not ended counts as abandoned; see BeginRestore.
 	restoreDeadline time.Time
+	// successors has the networks that are about to replace existing ones; see ExpectSuccessor.
+	successors []expectedSuccessor
 	// linkDeadline is when calls stop waiting for links that are late at boot; see awaitLink.
 	linkDeadline time.Time
 }

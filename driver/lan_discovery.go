@@ -40,7 +40,8 @@ func (d *Driver) admitDiscovery(ctx context.Context, n record.Network) error {
 var storedDefaultTypes = []string{"_matterc._udp", "_smb._tcp"}
 
 // discoveryTypes returns the service types for a network's record. Only a new network gets storedDefaultTypes, and it
-// keeps them if the request is repeated.
+// keeps them if the request is repeated. A successor gets them too: if its predecessor lacked them, its options list
+// the other types instead of the default.
 func (d *Driver) discoveryTypes(given record.Discovery, req wire.CreateNetworkRequest) []string {
 	types := given.Types
 	if len(types) == 0 {
@@ -51,7 +52,7 @@ func (d *Driver) discoveryTypes(given record.Discovery, req wire.CreateNetworkRe
 	}
 	types = slices.Concat(types, storedDefaultTypes)
 	old, _ := d.networkRecord(req.NetworkID)
-	if d.isNewNetwork(req) || slices.Equal(old.Options.Discovery.Types, types) {
+	if d.isNewNetwork(req) || isSuccessor(req) || slices.Equal(old.Options.Discovery.Types, types) {
 		return types
 	}
 	return given.Types

@@ -38,7 +38,7 @@ func (d *Driver) handleCreateNetwork(ctx context.Context, req wire.CreateNetwork
 	if err := request.CheckID("network", req.NetworkID); err != nil {
 		return plugin.Empty{}, err
 	}
-	return plugin.Empty{}, d.createAsMeant(ctx, req)
+	return plugin.Empty{}, d.createAsMeant(ctx, d.markIfSuccessor(req))
 }
 
 // createFromRequest parses the request, chooses the parent and the gateways, consults the LAN and the cluster, and

@@ -64,7 +64,7 @@ func (d *Driver) checkCreatable(ctx context.Context, rec *record.Network, change
 	t := d.traits(*rec)
 	t.LooseFilter = t.LooseFilter && !slices.Contains(changed, "host_access")
 	switch misreads := rec.Options.Misreads(); {
-	case len(misreads) > 0:
+	case len(misreads) > 0 && rec.Options.OpensIfRespelled():
 		return misreads[0]
 	case t.Parent && t.LAN != "" && rec.Parent() != rec.Options.Parent:
 		return fmt.Errorf("its parent is now %s instead of %s; remove the network, and create it there", rec.Parent(), rec.Options.Parent)

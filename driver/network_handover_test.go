@@ -151,3 +151,17 @@ func TestExportKeepsMTUOfUnreachableHost(t *testing.T) {
 	}
 	r.d.backends[record.ModeBridge], r.d.cluster = backend, former
 }
+
+func TestExportRefusesMisreadOptionOnlyIfTheSuccessorWouldOpenMore(t *testing.T) {
+	for options, refused := range map[string]bool{
+		`{"deny":"* -> 192.168.1"}`:                     false,
+		`{"egress_allow":"192.168.1.x"}`:                false,
+		`{"policy":"closed","allow":"10.0.0.1-9 -> *"}`: true,
+	} {
+		r := newRig(t)
+		r.must("CreateNetwork", createNetwork(swm1, "10.1.0.0/24", options))
+		if _, err := r.d.ExportNetwork(t.Context(), handover.ExportRequest{Network: swm1}); (err != nil) != refused {
+			t.Errorf("%s: got %v", options, err)
+		}
+	}
+}

@@ -13,11 +13,12 @@ import (
 )
 
 // isNewNetwork reports whether a user has just typed the options of a request. Only then may weft refuse a value that
-// an earlier release accepted. A swarm sends the options of its networks whenever a node needs one.
+// an earlier release accepted. A swarm sends the options of its networks whenever a node needs one, and
+// `weft network update` sends those of the network that it replaces.
 func (d *Driver) isNewNetwork(req wire.CreateNetworkRequest) bool {
 	_, restored := req.Options[plugin.OptionRestored]
 	_, exists := d.networkRecord(req.NetworkID)
-	return !restored && !exists && !swarm.IsNetwork(req.NetworkID)
+	return !restored && !exists && !isSuccessor(req) && !swarm.IsNetwork(req.NetworkID)
 }
 
 // createAsMeant creates a network with the meaning that the user gave its options: see [record.RespellOptions].

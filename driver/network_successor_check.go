@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/netip"
 	"strings"
 
@@ -21,12 +22,32 @@ var successorID = strings.Repeat("0", 64)
 
 // CheckSuccessor returns the error with which the driver would refuse a network once its predecessor is gone. It
 // creates nothing, so it misses what only the kernel, a probe of the LAN or the successor's new pools would refuse.
+//
+// An update must not add what a new network is refused for, but may keep it.
 func (d *Driver) CheckSuccessor(ctx context.Context, check handover.CheckRequest) error {
 	predecessor, _ := d.networkRecord(check.Predecessor)
 	ctx = tenant.NewContext(ctx, predecessor.Tenant)
-	req := d.creationRequest(check)
-	if err := record.CheckNewOptions(req.Options); err != nil {
+	refusal := d.checkRequest(ctx, d.creationRequest(check, check.Options), check)
+	if refusal == nil || check.PredecessorOptions == nil {
+		return refusal
+	}
+	if d.checkRequest(ctx, d.creationRequest(check, check.PredecessorOptions), check) == nil {
+		return refusal // The changes are the cause.
+	}
+	changed := maps.Clone(check.Options)
+	maps.DeleteFunc(changed, func(key, value string) bool { return check.PredecessorOptions[key] == value })
+	if err := record.CheckNewOptions(d.creationRequest(check, changed).Options); err != nil {
 		return err
+	}
+	return d.checkRequest(ctx, asSuccessor(d.creationRequest(check, check.Options)), check)
+}
+
+// checkRequest runs the checks of a creation.
+func (d *Driver) checkRequest(ctx context.Context, req wire.CreateNetworkRequest, check handover.CheckRequest) error {
+	if d.isNewNetwork(req) {
+		if err := record.CheckNewOptions(req.Options); err != nil {
+			return err
+		}
 	}
 	req.Options = record.RespellOptions(req.Options)
 	n, err := d.defineNetwork(ctx, req)
@@ -48,10 +69,10 @@ func (d *Driver) CheckSuccessor(ctx context.Context, check handover.CheckRequest
 	return d.checkBesideOthers(ctx, n, check)
 }
 
-// creationRequest returns the request that the engine would send for a successor.
-func (d *Driver) creationRequest(check handover.CheckRequest) wire.CreateNetworkRequest {
+// creationRequest returns the request that the engine would send for a successor with the given options.
+func (d *Driver) creationRequest(check handover.CheckRequest, options map[string]string) wire.CreateNetworkRequest {
 	generic := map[string]any{}
-	for key, value := range check.Options {
+	for key, value := range options {
 		generic[key] = value
 	}
 	req := wire.CreateNetworkRequest{

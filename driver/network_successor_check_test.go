@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weftnet/weft/internal/handover"
 )
@@ -36,4 +37,50 @@ func TestSuccessorIsCheckedWithoutItsPredecessor(t *testing.T) {
 	if _, created := r.d.networkRecord(successorID); created {
 		t.Error("the check has created a network")
 	}
+}
+
+func TestUpdateMayKeepButNotAddWhatNewNetworksAreRefusedFor(t *testing.T) {
+	const refused = "* -> 192.168.1"
+	pool := netip.MustParsePrefix("10.1.0.0/24")
+	type options = map[string]string
+	for name, c := range map[string]struct {
+		before, after options
+		want          string
+	}{
+		"kept":                {options{"deny": refused}, options{"deny": refused, "mtu": "1400"}, "<nil>"},
+		"added":               {options{}, options{"deny": refused}, "192.168.1.0/24"},
+		"added beside a kept": {options{"deny": refused}, options{"deny": refused, "egress_allow": "10.0.0.x"}, "10.0.0.0/24"},
+		"invalid anyway":      {options{"deny": refused}, options{"deny": refused, "bridge": "br9"}, "br9 does not exist"},
+		"moved from Docker":   {nil, options{"deny": refused}, "192.168.1.0/24"},
+	} {
+		r := newMemoryRig(t, func(*Config) {})
+		err := r.d.CheckSuccessor(t.Context(), handover.CheckRequest{
+			Predecessor: net1, PredecessorOptions: c.before, Options: c.after,
+			Subnets: []handover.Subnet{{Pool: pool, Gateway: pool.Addr().Next()}}, Docker: 29,
+		})
+		if !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestOnlyTheAnnouncedSuccessorCountsAsStored(t *testing.T) {
+	const options, cause = `{"deny":"* -> 192.168.1"}`, "192.168.1.0/24"
+	successor := handover.Successor{
+		Options: map[string]string{"deny": "* -> 192.168.1"},
+		Subnets: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24")},
+	}
+	now := time.Now()
+	r := newMemoryRig(t, func(*Config) {})
+	r.d.now = func() time.Time { return now }
+	r.d.ExpectSuccessor(successor)
+	r.refused("CreateNetwork", createNetwork(net1, "10.2.0.0/24", options), cause)
+	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"deny":"web -> 192.168.1"}`), cause)
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", options))
+	r.deleteNetwork(net1)
+	r.refused("CreateNetwork", createNetwork(net2, "10.1.0.0/24", options), cause)
+
+	r.d.ExpectSuccessor(successor)
+	now = now.Add(successorTimeout + time.Second)
+	r.refused("CreateNetwork", createNetwork(net2, "10.1.0.0/24", options), cause)
 }

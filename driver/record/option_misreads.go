@@ -48,6 +48,16 @@ func RespellOptions(raw map[string]any) map[string]any {
 	return respelled
 }
 
+// OpensIfRespelled reports whether a stored network would allow more if it were created again with its options.
+func (o Options) OpensIfRespelled() bool {
+	raw := map[string]any{plugin.OptionGeneric: map[string]any{
+		"allow":              rulesText(o.Policy.Allow),
+		"egress_allow":       o.EgressAllow.String(),
+		plugin.OptionTrusted: strings.Join(o.Trusted, ":"),
+	}}
+	return !Equal(RespellOptions(raw), raw)
+}
+
 func hasMisreads(p policy.Policy) bool { return len(p.Misreads()) > 0 }
 
 func rulesText(rules []policy.Rule) string {

@@ -51,6 +51,8 @@ const (
 	PathImport = "/v1/network/import"
 	// PathCheckSuccessor asks whether a network could be created in place of another. It changes nothing.
 	PathCheckSuccessor = "/v1/network/check-successor"
+	// PathExpectSuccessor announces such a network just before its creation, so that it does not count as new.
+	PathExpectSuccessor = "/v1/network/expect-successor"
 	// PathFollowRouter decides whether a network takes a new router of its LAN, and PathCheckRouter looks for one.
 	PathFollowRouter = "/v1/network/follow-router"
 	PathCheckRouter  = "/v1/network/check-router"

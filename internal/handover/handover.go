@@ -58,6 +58,8 @@ type ImportRequest struct {
 type CheckRequest struct {
 	Predecessor string // the ID of the network that would be removed first
 	Bridge      string // its bridge, if that is Docker's
+	// PredecessorOptions has its options in an update, and is nil in a move from another driver.
+	PredecessorOptions map[string]string
 
 	Options  map[string]string
 	Internal bool
@@ -65,6 +67,12 @@ type CheckRequest struct {
 	OwnIPAM  bool   // whether the addresses would come from the plugin's IPAM
 	Space    string // the IPAM option space, if that is the plugin's IPAM
 	Docker   int    // the engine's major version
+}
+
+// Successor announces a network that the engine is about to create in place of one of the plugin's.
+type Successor struct {
+	Options map[string]string
+	Subnets []netip.Prefix
 }
 
 // Subnet is a subnet of a network. Gateway is the zero value if it has none.

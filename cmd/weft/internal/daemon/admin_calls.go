@@ -42,9 +42,10 @@ func (d *daemon) adminCalls() map[string]admin.Call {
 		admin.PathFollowRouter: handler(d, (*components).followRouter),
 		admin.PathCheckRouter:  handler(d, (*components).checkRouter),
 
-		admin.PathExport:         handler(d, (*components).exportNetwork),
-		admin.PathImport:         handler(d, (*components).importNetwork),
-		admin.PathCheckSuccessor: handler(d, (*components).checkSuccessor),
+		admin.PathExport:          handler(d, (*components).exportNetwork),
+		admin.PathImport:          handler(d, (*components).importNetwork),
+		admin.PathCheckSuccessor:  handler(d, (*components).checkSuccessor),
+		admin.PathExpectSuccessor: handler(d, (*components).expectSuccessor),
 
 		admin.PathSecretPrune: handler(d, (*components).pruneSecrets),
 	}

@@ -38,6 +38,12 @@ func (p *components) checkSuccessor(ctx context.Context, req handover.CheckReque
 	return struct{}{}, p.ipam.CheckSpace(ctx, req.Space)
 }
 
+// expectSuccessor handles `weft network update` just before it creates a network.
+func (p *components) expectSuccessor(_ context.Context, s handover.Successor) (any, error) {
+	p.driver.ExpectSuccessor(s)
+	return struct{}{}, nil
+}
+
 func (p *components) exportRemotePolicy(ctx context.Context, vni uint32) (*handover.Export, error) {
 	policy, set, err := p.cluster.RemotePolicy(ctx, vni)
 	if err != nil || set == 0 {

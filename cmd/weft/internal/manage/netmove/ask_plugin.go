@@ -58,7 +58,9 @@ func (p *Plan) checkWithPlugin(ctx context.Context, id string, n network) error 
 	if req.OwnIPAM {
 		req.Space = n.IPAM.Options["space"]
 	}
-	if !p.Updates() {
+	if p.Updates() {
+		req.PredecessorOptions = p.move.From.Options
+	} else {
 		req.Bridge = p.move.From.compared().BridgeName()
 	}
 	err := p.postCheck(ctx, req)

@@ -36,12 +36,15 @@ func (p *Plan) removeSteps() []steps.Step {
 // createSteps returns the steps that create the network n.
 func (p *Plan) createSteps(n network, forward bool) []steps.Step {
 	create := p.options.Docker.Step(n.createArgs()...)
+	// The policy and antispoof are options of the new network, so it never exists without them. saveState may change
+	// them in the journal, whose options n shares.
+	create.Do = func(ctx context.Context) error {
+		p.announceSuccessor(ctx, n)
+		return p.options.Docker.Step(n.createArgs()...).Do(ctx)
+	}
 	if !p.Updates() {
 		return []steps.Step{create}
 	}
-	// The policy and antispoof are options of the new network, so it never exists without them. saveState may change
-	// them in the journal, whose options n shares.
-	create.Do = func(ctx context.Context) error { return p.options.Docker.Step(n.createArgs()...).Do(ctx) }
 	restore := func(ctx context.Context) error {
 		err := p.restoreState(ctx, forward)
 		if err == nil || forward {
@@ -54,6 +57,19 @@ func (p *Plan) createSteps(n network, forward bool) []steps.Step {
 		return nil
 	}
 	return []steps.Step{create, {Do: restore}}
+}
+
+// announceSuccessor tells the plugin if n takes the place of one of its networks, so that n does not count as new. Most
+// networks pass as new ones too, so a failure is left to the creation.
+func (p *Plan) announceSuccessor(ctx context.Context, n network) {
+	if p.move.From.compared().BuiltIn() || n.compared().BuiltIn() {
+		return
+	}
+	successor := handover.Successor{Options: n.Options}
+	for _, s := range n.subnetsToCheck() {
+		successor.Subnets = append(successor.Subnets, s.Pool)
+	}
+	_ = admin.Post(ctx, p.options.Socket, admin.PathExpectSuccessor, successor, new(struct{}))
 }
 
 // saveState adds what commands have changed since the plan was made to the journal, with both of its networks.

@@ -112,9 +112,6 @@ func (p *Plan) applyChanges() error {
 	if err := cmp.Or(p.move.Changes.checkIPAMOptions(), p.move.Changes.check(p.move.From)); err != nil {
 		return err
 	}
-	if err := record.CheckComments(p.move.From.Options); err != nil { // A rollback would be refused too.
-		return fmt.Errorf("network %s: %w; correct that with `weft policy set` first", p.name(), err)
-	}
 	from := p.move.From
 	if misreads := options.Misreads(from.IPAM.Options, ""); len(misreads) > 0 && samePlugin(from.IPAM.Driver, from.Driver) {
 		return fmt.Errorf("network %s: %w; for that, remove the network, and create it again", from.Name, misreads[0])
