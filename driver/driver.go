@@ -36,6 +36,7 @@ type Driver struct {
 	backends           map[string]mode.Backend
 	host               host
 	links              func(context.Context) ([]datapath.LinkFacts, error)
+	onLinkPrefixes     func(context.Context) ([]netip.Prefix, error)
 	hostName           string
 	lan                lan
 	pacedLAN           pacedLAN

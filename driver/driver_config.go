@@ -109,6 +109,8 @@ type Config struct {
 	ProbeWithScan func(ctx context.Context, link string, a netip.Addr, next datapath.ScanTargets) (datapath.ProbeResult, error)
 	// Links lists the host's links. If it is nil, networks know their parents by name alone.
 	Links func(context.Context) ([]datapath.LinkFacts, error)
+	// OnLinkPrefixes lists the IPv6 prefixes of the host's links. If it is nil, only private addresses count as lan.
+	OnLinkPrefixes func(context.Context) ([]netip.Prefix, error)
 	// RemoveSubInterface deletes the sub-interface of a parent that has an address in a container. It is required only
 	// with [IPAM.Ownership].
 	RemoveSubInterface func(ctx context.Context, parent string, a netip.Addr) error
@@ -233,7 +235,7 @@ func New(c Config) (*Driver, error) {
 	}
 	d := &Driver{
 		nets: c.Networks, eps: c.Endpoints, kernel: c.Kernel, backends: c.Backends, host: c.Host,
-		links: c.Links, pacedLAN: c.PacedLAN, reconcileDue: make(chan struct{}, 1),
+		links: c.Links, onLinkPrefixes: c.OnLinkPrefixes, pacedLAN: c.PacedLAN, reconcileDue: make(chan struct{}, 1),
 		removeSubInterface: c.RemoveSubInterface, ownershipDue: make(chan struct{}, 1),
 		hasAddress: c.HasAddress, hostName: c.HostName, lan: c.Host, cluster: c.Cluster, swarm: c.Swarm, egress: c.Egress,
 		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: clock.Now, started: clock.Now(),

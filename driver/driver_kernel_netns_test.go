@@ -80,6 +80,7 @@ func (h *machine) start() {
 	}
 	h.kernel = k
 	conf := Config{Networks: h.nets, Endpoints: h.eps, Kernel: k, Backends: allBackends(), Host: k, Links: k.Links, IPAM: otherIPAM(), Log: quiet()}
+	conf.OnLinkPrefixes = k.OnLinkPrefixes
 	conf.RoutedGroups = h.routed
 	if h.faults != nil {
 		conf.Networks, conf.Endpoints, conf.Kernel = faultyStore{h.nets, h.faults}, faultyStore{h.eps, h.faults}, killableKernel{k, h.faults}

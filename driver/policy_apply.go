@@ -69,7 +69,8 @@ func (d *Driver) Admits(client netip.Addr, proto datapath.Proto, to netip.AddrPo
 		if c := n.holders[client.String()]; c != nil && c.holdsLocked() {
 			from = policy.Party{Member: true, Groups: c.rec.Groups}
 		}
-		return n.rec.Options.Policy.Decide(from, policy.Party{Member: true, Groups: e.rec.Groups}, proto, to.Port()).Allowed
+		rules := n.rec.Options.Policy.WithOnLink(n.table.Load().OnLink())
+		return rules.Decide(from, policy.Party{Member: true, Groups: e.rec.Groups}, proto, to.Port()).Allowed
 	}
 	// No network has an endpoint with this address: the container's record is lost, or its port is about to be
 	// released. If the policy's record was lost too, only the kernel has the policy's rules.

@@ -172,6 +172,7 @@ func (d *Driver) Policies() []matrix.Network {
 		if !n.deleting {
 			shown := matrix.Of(n.rec, n.holdingLocked())
 			shown.LocalGroups = shown.LocalGroups && !d.sharesGroups(n.rec)
+			shown.OnLink = n.table.Load().OnLink()
 			shown.Twins = d.overlappingNetworksLocked(n.rec)
 			list = append(list, shown)
 		}

@@ -20,7 +20,7 @@ func (d *Driver) Reconcile(ctx context.Context) (changed []string, err error) {
 func (d *Driver) reconcile(ctx context.Context, p *pass) ([]string, error) {
 	d.returnIPv6PortsOfRemovedEndpoints(ctx)
 	d.updateAllSiblings(ctx)
-	unfollowed := d.followParents(ctx)
+	unfollowed := join(d.followOnLinkPrefixes(ctx), d.followParents(ctx))
 	p.readdressed = d.takeReaddressed()
 	searchLimit := searchTime
 	if p.starting {

@@ -26,10 +26,10 @@ func zones(p Policy) []zone {
 	for _, x := range p.peers(KindNet) {
 		named = append(named, x.Net)
 	}
-	byKind := p.Leaving() == EgressInternet || p.Leaving() == EgressLAN || len(p.peers(KindInternet, KindLAN)) > 0
+	byKind := p.TellsLANFromInternet()
 	nets := slices.Concat(everywhere, named)
 	if byKind {
-		nets = append(nets, privateNets...)
+		nets = slices.Concat(nets, privateNets, p.onLink)
 	}
 	nets = withNAT64(nets)
 	slices.SortFunc(nets, netip.Prefix.Compare)
@@ -37,7 +37,7 @@ func zones(p Policy) []zone {
 	sets := map[string]*netipx.IPSetBuilder{}
 	var order []string
 	for _, n := range nets {
-		key := zoneName(n, named, byKind)
+		key := zoneName(n, named, p.onLink, byKind)
 		if sets[key] == nil {
 			sets[key] = &netipx.IPSetBuilder{}
 			order = append(order, key)
@@ -59,8 +59,8 @@ func zones(p Policy) []zone {
 }
 
 // zoneName returns the name of the zone for a subnet. The name lists the rules' subnets that contain the subnet,
-// smallest first, followed by "lan" or "wan" if the rules distinguish these, or else by "any".
-func zoneName(n netip.Prefix, named []netip.Prefix, byKind bool) string {
+// smallest first, followed by "lan", "on-link" or "wan" if the rules distinguish these, or else by "any".
+func zoneName(n netip.Prefix, named, onLink []netip.Prefix, byKind bool) string {
 	behind := n // behind is the embedded IPv4 subnet if n is a NAT64 prefix, and n itself otherwise
 	if nat64.Overlaps(n) && n.Bits() >= nat64.Bits() {
 		behind = netip.PrefixFrom(Behind(n.Addr()), n.Bits()-nat64.Bits())
@@ -80,6 +80,8 @@ func zoneName(n netip.Prefix, named []netip.Prefix, byKind bool) string {
 		around = append(around, "any")
 	case slices.ContainsFunc(privateNets, within(behind)):
 		around = append(around, "lan")
+	case slices.ContainsFunc(onLink, within(n)):
+		around = append(around, "on-link")
 	default:
 		around = append(around, "wan")
 	}

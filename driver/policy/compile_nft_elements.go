@@ -36,6 +36,8 @@ type rules struct {
 	routedSubnets []netip.Prefix // the subnets of a routed network; nil in other modes
 	routedRows    *sync.Map      // the results of routedRow, by remoteKey
 	clustered     bool           // clustered is set if a routed network shares its groups with other hosts
+
+	dependsOnLink bool // dependsOnLink is set if the policy tells lan from internet
 }
 
 // Place names the links through which the containers of a network are reached.
@@ -49,6 +51,9 @@ type Place struct {
 	Switched bool
 	Twin     bool // Twin is set for an overlapping network, whose flows are recorded with the client's bridge port
 }
+
+// withoutIPv6 reports whether no container has an IPv6 address. On a LAN, they may get one from a router's advertisement.
+func (at Place) withoutIPv6() bool { return at.NoIPv6 && !at.LAN }
 
 // Container is a container on this host.
 type Container struct {
@@ -80,8 +85,17 @@ func NewRoutedTable(p Policy, at Place, subnets []netip.Prefix) *Table {
 	if p.Zero() || at.Bridge == "" {
 		return nil
 	}
-	p = p.ForRouted(subnets)
-	r := &rules{policy: p, place: at, named: p.Groups(), former: p.formerEntries(), zones: zones(p), routedSubnets: subnets}
+	return newTable(p.ForRouted(subnets), at, subnets)
+}
+
+// newTable is NewRoutedTable for a policy that has the rules of [Policy.ForRouted].
+func newTable(p Policy, at Place, subnets []netip.Prefix) *Table {
+	r := &rules{policy: p, place: at, named: p.Groups(), former: p.formerEntries(), routedSubnets: subnets}
+	r.dependsOnLink = p.TellsLANFromInternet()
+	if at.withoutIPv6() {
+		p.onLink = nil // Only the proxy of published ports has IPv6 clients, and it needs no zone.
+	}
+	r.zones = zones(p)
 	r.routedZones = zonesWithin(r.zones, subnets)
 	return &Table{rules: r.withCombinations(nil)}
 }
@@ -264,7 +278,8 @@ func (p Policy) deniesByDefault(to Party) bool {
 	if to.Member {
 		return p.Closed
 	}
-	return !p.Leaving().covers(to)
+	leaving := p.Leaving()
+	return !leaving.covers(to) || !leaving.covers(p.asLAN(to))
 }
 
 // list holds the ports of several rules. The field all is set if one of the rules covers all packets.
@@ -288,19 +303,45 @@ func portsBetween(rules []Rule, from, to Party) (l list) {
 	return l
 }
 
+// passage says which packets from one party to another pass.
+type passage struct {
+	open        bool // open is set if packets pass that no rule covers
+	allow, deny list
+}
+
+func (v passage) allows(proto datapath.Proto, port uint16) bool {
+	return (v.open || v.allow.covers(proto, port)) && !v.deny.covers(proto, port)
+}
+
+// allowsRest reports whether the packets pass whose ports no rule names.
+func (v passage) allowsRest() bool { return (v.open || v.allow.all) && !v.deny.all }
+
+// passageBetween is decideOnce for all packets from one party to another.
+func (p Policy) passageBetween(from, to Party) passage {
+	open := !p.Closed
+	if !to.Member {
+		open = p.Leaving().covers(to)
+	}
+	return passage{open, portsBetween(p.Allow, from, to), portsBetween(p.Deny, p.forDeny(from), p.forDeny(to))}
+}
+
 // between returns the elements for packets from one party to another. The kernel applies the most specific match: a
 // single port, then a range, then all packets, then the default.
 func (p Policy) between(from, to Party) []datapath.Element {
-	allow := portsBetween(p.Allow, from, to)
-	deny := portsBetween(p.Deny, p.forDeny(from), p.forDeny(to))
+	first := p.passageBetween(from, to)
+	second, named := first, slices.Concat(first.allow.ports, first.deny.ports)
+	if p.isOnLink(from) || p.isOnLink(to) {
+		second = p.passageBetween(p.asLAN(from), p.asLAN(to))
+		named = slices.Concat(named, second.allow.ports, second.deny.ports)
+	}
 	open := !p.deniesByDefault(to)
-	rest := (open || allow.all) && !deny.all
+	rest := first.allowsRest() && second.allowsRest()
 	var out []datapath.Element
 	if rest != open {
 		out = append(out, datapath.Element{Deny: !rest})
 	}
 	cuts := map[datapath.Proto][]int{} // the ports at which the verdict may change
-	for _, x := range slices.Concat(allow.ports, deny.ports) {
+	for _, x := range named {
 		cuts[x.Proto] = append(cuts[x.Proto], int(x.First), int(x.Last)+1)
 	}
 	for _, proto := range slices.Sorted(maps.Keys(cuts)) {
@@ -308,17 +349,17 @@ func (p Policy) between(from, to Party) []datapath.Element {
 		slices.Sort(at)
 		at = slices.Compact(at)
 		allows := func(i int) bool {
-			return (open || allow.covers(proto, uint16(at[i]))) && !deny.covers(proto, uint16(at[i]))
+			return first.allows(proto, uint16(at[i])) && second.allows(proto, uint16(at[i]))
 		}
 		for i := 0; i < len(at)-1; i++ {
-			first, allowed := at[i], allows(i)
+			low, allowed := at[i], allows(i)
 			for i+2 < len(at) && allows(i+1) == allowed {
 				i++
 			}
 			if allowed == rest {
 				continue
 			}
-			e := datapath.Element{Proto: proto, Port: uint16(first), More: uint16(at[i+1] - 1 - first), Deny: !allowed}
+			e := datapath.Element{Proto: proto, Port: uint16(low), More: uint16(at[i+1] - 1 - low), Deny: !allowed}
 			out = append(out, e)
 			if proto == ICMP {
 				e.Proto = ICMPv6

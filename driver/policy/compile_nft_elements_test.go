@@ -16,7 +16,9 @@ func TestNftElementsGiveSameVerdictsAsDecide(t *testing.T) {
 	for range tiertest.Size(t, 100, 20) {
 		p := random(r)
 		containers := []Container{{Groups: []string{"a", "b"}}, {Groups: []string{"_a"}}, {Groups: []string{"_a", "b"}}, {Groups: []string{"_"}}}
-		m := NewTable(p, Place{Bridge: "br"}).With(containers, nil)
+		onLink := prefixes("2a00:0:0:1::/64", "2a00:0:0:2::/64", "fd00::/64")
+		m := NewTable(p, Place{Bridge: "br"}).With(containers, nil).WithOnLink(onLink, containers)
+		p = p.WithOnLink(onLink)
 		if m == nil {
 			continue
 		}
@@ -27,7 +29,7 @@ func TestNftElementsGiveSameVerdictsAsDecide(t *testing.T) {
 		}
 		others := append(members, Party{Host: true})
 		for _, a := range []string{"10.1.0.1", "10.1.2.3", "10.2.0.1", "192.168.1.7", "8.8.8.8", "9.9.9.9", "fd00::1",
-			"2a00::1", "0.0.0.1", "255.255.255.255", "64:ff9b::a01:203", "64:ff9b::808:808", "64:ff9b::808:809"} {
+			"2a00::1", "2a00:0:0:1::7", "2a00:0:0:2::7", "0.0.0.1", "255.255.255.255", "64:ff9b::a01:203", "64:ff9b::808:808", "64:ff9b::808:809"} {
 			others = append(others, Party{Addr: netip.MustParseAddr(a)})
 		}
 		for _, c := range members {
@@ -54,6 +56,7 @@ func TestNftElementsGiveSameVerdictsAsDecide(t *testing.T) {
 func random(r *rand.Rand) (p Policy) {
 	sides := []string{
 		"a", "b", "c", "*", "any", "host", "internet", "lan", "10.0.0.0/8", "10.1.0.0/16", "8.8.8.8", "0.0.0.0/0", "fd00::/8", "64:ff9b::a00:0/104",
+		"2a00:0:0:2::/63",
 	}
 	ports := []string{"", " tcp", " tcp 80", " tcp 22,80-90", " udp 80", " icmp", " tcp 1-79 udp"}
 	rules := func() (list []Rule) {

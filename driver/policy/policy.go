@@ -17,6 +17,8 @@ type Policy struct {
 	Allow  []Rule `json:",omitempty"`
 	Deny   []Rule `json:",omitempty"`
 	Egress Egress `json:",omitempty"`
+
+	onLink []netip.Prefix // the host's public on-link prefixes; see [Policy.WithOnLink]
 }
 
 // Egress selects the destinations outside the network that are allowed without a rule.
@@ -80,6 +82,8 @@ type Party struct {
 	Groups []string
 	Host   bool       // Host is set if the party is this host
 	Addr   netip.Addr // the address of a party that is neither this host nor a container of the network
+
+	countsAsLAN bool // Addr matches lan although it is public; see [Policy.WithOnLink]
 }
 
 // Decision is the verdict for one connection.
@@ -137,6 +141,19 @@ func (p Peer) hasMembers() bool { return p.inside() || p.Kind == KindAny }
 // Decide returns whether a packet that starts a connection may pass. Replies pass too. port is the destination port, or
 // 0 if the protocol has none.
 func (p Policy) Decide(from, to Party, proto datapath.Proto, port uint16) Decision {
+	decision := p.decideOnce(from, to, proto, port)
+	if !decision.Allowed || !p.isOnLink(from) && !p.isOnLink(to) {
+		return decision
+	}
+	if asLAN := p.decideOnce(p.asLAN(from), p.asLAN(to), proto, port); !asLAN.Allowed {
+		asLAN.By += ", because this host's on-link IPv6 prefixes count as lan too"
+		return asLAN
+	}
+	return decision
+}
+
+// decideOnce is Decide without the second verdict for on-link addresses.
+func (p Policy) decideOnce(from, to Party, proto datapath.Proto, port uint16) Decision {
 	if !from.Member && !to.Member {
 		return Decision{true, "neither end is on this network"}
 	}
@@ -202,9 +219,9 @@ func (p Peer) covers(x Party) bool {
 	case KindHost:
 		return x.Host
 	case KindInternet:
-		return !x.Member && x.Addr.IsValid() && !Private(x.Addr)
+		return !x.Member && x.Addr.IsValid() && !x.private()
 	case KindLAN:
-		return x.Host || !x.Member && x.Addr.IsValid() && Private(x.Addr)
+		return x.Host || !x.Member && x.Addr.IsValid() && x.private()
 	case KindNet:
 		if p.unadvertised && x.Member {
 			return false

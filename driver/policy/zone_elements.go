@@ -18,13 +18,12 @@ const maxListedPrefixes = 256
 // zoneElements returns the nftables elements that map each external address to its class on a link. Each prefix gets an
 // element in the set given as listed. A very large zone instead gets a single element in the set given as byDefault.
 func (t *rules) zoneElements(link string, listed, byDefault datapath.Set) (elements []datapath.Element) {
-	withoutIPv6 := t.place.NoIPv6 && !t.place.LAN // on a LAN, containers may get IPv6 addresses from a router's advertised prefix
 	for _, family := range everywhere {
 		defaultClass := defaultZone(t.zones, family)
 		if defaultClass != 0 {
 			elements = append(elements, datapath.Element{Set: byDefault, Link: link, Net: family, Class: defaultClass})
 		}
-		if defaultClass != 0 && withoutIPv6 && family.Addr().Is6() {
+		if defaultClass != 0 && t.place.withoutIPv6() && family.Addr().Is6() {
 			continue // no container has an IPv6 address from which to reach these zones, even through NAT64
 		}
 		for _, z := range t.zones {

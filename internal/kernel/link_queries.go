@@ -48,6 +48,11 @@ func (k *Kernel) Local(ctx context.Context, a netip.Addr) (near, own bool, err e
 	return near, own, err
 }
 
+// OnLinkPrefixes returns the global IPv6 prefixes of the host's links, including weft's networks.
+func (k *Kernel) OnLinkPrefixes(ctx context.Context) ([]netip.Prefix, error) {
+	return k.links.OnLinkPrefixes(ctx)
+}
+
 // linksInSubnets removes from addrs the addresses whose subnet overlaps none of the given prefixes, and returns the
 // links that still have an address. Without prefixes, it removes none and returns all links.
 func (k *Kernel) linksInSubnets(ctx context.Context, addrs map[int][]netip.Prefix, in []netip.Prefix) ([]rtnl.Link, error) {

@@ -131,6 +131,8 @@ func TestWatchReportsDamagedLinks(t *testing.T) {
 		{"the bridge loses an address", "ip addr flush dev wfnet", true},
 		{"the bridge is set down", "ip link set wfnet down", true},
 		{"the bridge is deleted", "ip link del wfnet", true},
+		{"a public IPv6 prefix becomes on-link", "ip -6 route add 2a00:1::/64 dev wfnet", true},
+		{"a private IPv6 prefix becomes on-link", "ip -6 route add fd00:77::/64 dev wfnet", false},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			k, host := watchedNetwork(t, "")

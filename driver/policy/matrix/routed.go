@@ -10,7 +10,7 @@ import (
 // decide returns the verdict of the network's policy p for a query.
 func (s side) decide(p policy.Policy, q Question) policy.Decision {
 	n := s.network
-	p = p.ForRouted(n.RoutedSubnets)
+	p = p.ForRouted(n.RoutedSubnets).WithOnLink(n.OnLink)
 	client, server := n.member(q.From), n.member(q.To)
 	v6 := isIPv6(q.From) || isIPv6(q.To)
 	if s.from.Member && n.unadvertised(s.to) {

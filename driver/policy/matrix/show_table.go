@@ -34,6 +34,8 @@ type Network struct {
 	LocalGroups bool `json:"localGroups,omitempty"`
 	// RoutedSubnets has the subnets of a network in mode routed.
 	RoutedSubnets []netip.Prefix `json:"routedSubnets,omitempty"`
+	// OnLink has the host's public on-link IPv6 prefixes, if the policy tells lan from internet.
+	OnLink []netip.Prefix `json:"onLink,omitempty"`
 	// WayOut is the value of the option egress if traffic leaves through an egress gateway container. Such a network
 	// has no policy.
 	WayOut  string   `json:"wayOut,omitempty"`
@@ -81,6 +83,7 @@ func (n Network) Matrix() ([]Cell, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the policy of the network: %w", err)
 	}
+	p = p.WithOnLink(n.OnLink)
 	var cells []Cell
 	all := n.parties(p)
 	for _, from := range all {
@@ -128,7 +131,9 @@ func (n Network) parties(p policy.Policy) []party {
 		party{"lan", policy.Party{Addr: sampleAddr(p, true)}},
 		party{"internet", policy.Party{Addr: sampleAddr(p, false)}},
 	)
-	for _, s := range p.Subnets() {
+	subnets := slices.Concat(p.Subnets(), n.OnLink)
+	slices.SortFunc(subnets, netip.Prefix.Compare)
+	for _, s := range slices.Compact(subnets) {
 		all = append(all, party{s.String(), policy.Party{Addr: s.Addr()}})
 	}
 	return all
@@ -166,7 +171,7 @@ const otherProto datapath.Proto = 47 // IP protocol 47 is GRE
 // allowedTraffic returns the traffic that one party may send to another, in the syntax of the rules.
 func allowedTraffic(p policy.Policy, from, to policy.Party) string {
 	p.Egress = p.Leaving() // the effective egress depends on all rules, so compute it before filtering the rules
-	p.Allow, p.Deny = rulesCovering(p.Allow, from, to), rulesCovering(p.Deny, from, to)
+	p.Allow, p.Deny = rulesCovering(p, p.Allow, from, to), rulesCovering(p, p.Deny, from, to)
 	rest := p.Decide(from, to, otherProto, 0).Allowed
 	var but []string // the ports whose verdict differs from that of other traffic
 	for _, proto := range protocols {
@@ -184,11 +189,12 @@ func allowedTraffic(p policy.Policy, from, to policy.Party) string {
 	return cmp.Or(text, "none")
 }
 
-// rulesCovering returns the rules that cover both parties.
-func rulesCovering(rules []policy.Rule, from, to policy.Party) (list []policy.Rule) {
+// rulesCovering returns those of a policy's rules that cover both parties.
+func rulesCovering(p policy.Policy, rules []policy.Rule, from, to policy.Party) (list []policy.Rule) {
+	p.Closed, p.Egress, p.Allow = false, policy.EgressAny, nil
 	for _, r := range rules {
-		one := policy.Policy{Deny: []policy.Rule{{From: r.From, To: r.To}}}
-		if !one.Decide(from, to, otherProto, 0).Allowed {
+		p.Deny = []policy.Rule{{From: r.From, To: r.To}}
+		if !p.Decide(from, to, otherProto, 0).Allowed {
 			list = append(list, r)
 		}
 	}

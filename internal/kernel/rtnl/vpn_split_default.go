@@ -37,9 +37,9 @@ func (l *Links) hasSplitDefault(internet netip.Addr) bool {
 	return bits == defaultRouteBits && routes[0].Table == unix.RT_TABLE_MAIN
 }
 
-// changesSplitDefault reports whether a route message is about a /1 route.
+// changesSplitDefault reports whether a route message is about a /1 route of IPv4.
 func changesSplitDefault(msg []byte) bool {
-	return len(msg) >= unix.SizeofRtMsg && msg[1] == defaultRouteBits
+	return len(msg) >= unix.SizeofRtMsg && msg[0] == unix.AF_INET && msg[1] == defaultRouteBits
 }
 
 // withDefaultCopy makes the exemptions that may take the default route take its copy instead.

@@ -23,7 +23,8 @@ const eventBuffer = 4 << 20
 // when a container is removed from its bridge, and when the addresses of a parent change: the kernel deletes the routes
 // that have one as their source. If weft has routing rules, it also calls damaged when a rule up to their priority
 // changes, and in any case when another program's policy routing or a /1 route of IPv4 comes or goes.
-// It does so too when a bridge of the host's that a network uses is created again.
+// It does so too when a bridge of the host's that a network uses is created again, and when an on-link IPv6 prefix
+// comes or goes.
 // weft's own changes may count too. It calls moved when a link or an address changes through which other hosts
 // may reach this one. It does not watch other routes, or settings. It runs until ctx ends.
 func (l *Links) Watch(ctx context.Context, damaged, moved func()) error {
@@ -32,6 +33,7 @@ func (l *Links) Watch(ctx context.Context, damaged, moved func()) error {
 	}
 	for _, group := range []uint32{
 		unix.RTNLGRP_LINK, unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE, unix.RTNLGRP_IPV4_ROUTE,
+		unix.RTNLGRP_IPV6_ROUTE,
 	} {
 		if err := l.events.JoinGroup(group); err != nil {
 			return fmt.Errorf("listen to changes of links: %w", err)
@@ -96,7 +98,7 @@ func (l *Links) damages(ctx context.Context, m netlink.Message) bool {
 		}
 		return m.Header.Type == unix.RTM_DELADDR && x.ofNetwork()
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
-		return changesSplitDefault(m.Data)
+		return changesSplitDefault(m.Data) || changesOnLinkPrefix(m.Data)
 	case unix.RTM_NEWRULE, unix.RTM_DELRULE:
 		return l.displacesRules(m.Data) || changesPolicyRouting(m.Data)
 	default:

@@ -31,7 +31,7 @@ func (p *components) driverConfig(s Settings, hostName, boot string, recordsLost
 		BootID: boot, EngineRunning: engineRunning, DNSDefaultRoute: s.dnsDefaultRoute == "true",
 		PacedLAN:  p.kernel,
 		IPAM:      p.ipamCalls(),
-		Discovery: p.discovery,
+		Discovery: p.discovery, OnLinkPrefixes: p.kernel.OnLinkPrefixes,
 		Backends: map[string]mode.Backend{
 			"bridge": mode.Bridge{}, "macvlan": mode.Parent{Kind: "macvlan"}, "ipvlan": mode.Parent{Kind: "ipvlan"},
 			record.ModeOverlay: overlay.Backend{}, record.ModeRouted: mode.Routed{},
