@@ -74,9 +74,6 @@ func (p Peer) String() string {
 	return ""
 }
 
-// synonyms maps keywords of other firewalls to weft's keywords. weft would parse the foreign keywords as group names.
-var synonyms = map[string]string{"all": "any", "anywhere": "any", "wan": "internet", "world": "internet", "localhost": "host"}
-
 // Unused returns a warning that no container has the given groups, or "" if the list is empty. The warning suggests the
 // keyword that a group resembles, because the group may be a misspelling.
 func Unused(groups []string) string {

@@ -27,7 +27,7 @@ func Parse(text string) (Policy, error) {
 var softLineBreaks = strings.NewReplacer("\u2028", "\n", "\u2029", "\n", "\u0085", "\n", "\v", "\n")
 
 // ParseFile is Parse for a user's file, in the encoding of any common editor. Address ranges become subnets, and a
-// mistyped address is refused.
+// mistyped address or keyword is refused.
 func ParseFile(data []byte) (Policy, error) {
 	text, err := input.Text(data)
 	if err != nil {
@@ -41,6 +41,9 @@ func ParseFile(data []byte) (Policy, error) {
 	p.Deny = ExpandRanges(p.Deny)
 	if misreads := p.Misreads(); len(misreads) > 0 {
 		return Policy{}, misreads[0]
+	}
+	if err := p.CheckGroupNames(); err != nil {
+		return Policy{}, err
 	}
 	for _, rule := range slices.Concat(p.Allow, p.Deny) {
 		if !rule.concernsNetwork() {

@@ -83,6 +83,9 @@ func CheckNewOptions(raw map[string]any) error {
 	if misreads := o.withDeniedRanges().Misreads(); len(misreads) > 0 {
 		return misreads[0]
 	}
+	if err := o.Policy.CheckGroupNames(); err != nil {
+		return fmt.Errorf("option %w", err)
+	}
 	return nil
 }
 

@@ -17,7 +17,9 @@ type check struct {
 	find func(Facts) []string
 }
 
-var checks = []check{}
+var checks = []check{
+	{"1.3.0", mistakenGroups},
+}
 
 // Notes returns what the user must know before the upgrade.
 func (f Facts) Notes() (notes []string) {

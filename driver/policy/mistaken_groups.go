@@ -1,0 +1,61 @@
+package policy
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+)
+
+// Any word that is no keyword is a group, so a rule with another firewall's keyword, or with the name of a site, matches
+// nothing. Stored policies may have such rules, and containers in such groups, so only new policies are refused.
+
+// synonyms maps keywords of other firewalls to weft's.
+var synonyms = map[string]string{
+	"all": "any", "anyone": "any", "anywhere": "any", "everyone": "any", "everything": "any", "everywhere": "any",
+	"inet": "internet", "wan": "internet", "world": "internet",
+	"localhost": "host",
+}
+
+// ambiguousSynonyms are also usual names of groups. They are refused only in deny rules, where a mistake leaves a path
+// open.
+var ambiguousSynonyms = map[string]string{"extern": "internet", "external": "internet", "outside": "internet", "public": "internet"}
+
+// siteName matches a name that ends like a top-level domain. A group such as api.v2 does not.
+var siteName = regexp.MustCompile(`\.([a-z]{2,}|xn--[a-z0-9-]+)$`)
+
+// CheckGroupNames returns an error for the first rule with a group that was probably meant as a keyword or a site.
+func (p Policy) CheckGroupNames() error {
+	for _, rule := range p.Deny {
+		if err := rule.checkDenyGroups(); err != nil {
+			return fmt.Errorf("deny %s: %w", clip(rule.String()), err)
+		}
+	}
+	for _, rule := range p.Allow {
+		if err := rule.checkSynonyms(synonyms); err != nil {
+			return fmt.Errorf("allow %s: %w", clip(rule.String()), err)
+		}
+	}
+	return nil
+}
+
+func (r Rule) checkDenyGroups() error {
+	for _, peer := range r.To {
+		if siteName.MatchString(peer.Group) {
+			return fmt.Errorf("%q would be a group of containers, and block no site; deny the site's addresses, "+
+				"or list the allowed sites in the option egress_allow; if it is a group, name it without dots", peer.Group)
+		}
+	}
+	if err := r.checkSynonyms(synonyms); err != nil {
+		return err
+	}
+	return r.checkSynonyms(ambiguousSynonyms)
+}
+
+func (r Rule) checkSynonyms(keywords map[string]string) error {
+	for _, peer := range slices.Concat(r.From, r.To) {
+		if keyword := keywords[peer.Group]; keyword != "" {
+			return fmt.Errorf("%q is no keyword, and would be a group of containers; write %s, or give the group another name", peer.Group, keyword)
+		}
+	}
+	return nil
+}
