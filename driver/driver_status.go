@@ -103,6 +103,7 @@ func (d *Driver) statusFromMemory() status.Status {
 				es.FormerGroups = nil
 			}
 			es.PublishedFor = d.savedPorts.NameOf(e.rec)
+			es.DNSAfterRestart = dnsAfterRestartLocked(n, e)
 			es.ClosedPorts = d.closedPortsLocked(e)
 			es.WithheldPorts = d.blockedPortsLocked(portNetworks, e)
 			if e.holdsLocked() { // An endpoint that has left or lost its link has no routes, and waits for none.

@@ -6,6 +6,7 @@ import (
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
+	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/request"
@@ -40,10 +41,16 @@ func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin
 		at := d.backends[n.rec.Mode].Attach(n.rec, e.rec).Named(e.rec.IfName)
 		at.Routes = append(at.Routes, d.dhcpRoutes(e)...)
 		replaceGateway(&at, n.rec, e.gateway)
+		if e.rec.NoDefaultRoute {
+			at = at.WithoutDefaultRoute()
+		}
 		d.addDNSDefaultRouteLocked(&at, n, e)
 		resp = request.JoinAnswer(at)
 		return nil
 	})
+	if err == nil && d.servesPortsBetter(n, req.EndpointID) {
+		err = d.takeOverPorts(ctx, req.NetworkID, req.EndpointID, portMap)
+	}
 	if err == nil {
 		d.updateSiblings(ctx, req.SandboxKey)
 		d.shareAdded(ctx, req.SandboxKey)
@@ -122,17 +129,18 @@ func (d *Driver) reclaimAddressesLocked(n *network, e *endpoint, rec record.Endp
 }
 
 // enterSandboxLocked records the endpoint's sandbox. On a parent, the sub-interface then belongs to the container,
-// which gets a route back to the host if the host needs to reach it. On a bridge, only the record changes: the
-// endpoints of one container find each other by the sandbox; see container_networks.go.
+// which gets a route back to the host if the host needs to reach it. On a bridge, the endpoints of one container find
+// each other by the sandbox (see container_networks.go), and the policy decides on the default route.
 // The caller holds e.mu.
 func (d *Driver) enterSandboxLocked(ctx context.Context, n *network, e *endpoint, sandbox string) error {
 	rec := e.rec
 	if !n.traits.Parent {
-		if rec.Sandbox == sandbox {
+		rec.Sandbox, rec.NoDefaultRoute = sandbox, mode.PolicyOmitsDefaultRoute(n.rec)
+		routeChanges := rec.NoDefaultRoute != e.rec.NoDefaultRoute
+		if e.rec.Sandbox == sandbox && !routeChanges {
 			return nil
 		}
-		rec.Sandbox = sandbox
-		if n.rec.Options.RouteTable != 0 { // On a routed network, the routes to the endpoint are added now.
+		if n.rec.Options.RouteTable != 0 || routeChanges { // On a routed network, the routes to the endpoint are added now.
 			return d.updateEndpointLocked(ctx, n, e, rec, d.endpointStateLocked(n, e))
 		}
 		return d.saveEndpointLocked(ctx, e, rec)
@@ -217,7 +225,7 @@ func (d *Driver) leaveLocked(ctx context.Context, n *network, e *endpoint) error
 // recordAfterLeave returns the record of an endpoint that is no longer in a container.
 func recordAfterLeave(rec record.Endpoint) record.Endpoint {
 	rec.Left, rec.Programmed, rec.Ports = true, false, nil
-	rec.Drained, rec.Healthy = false, false
+	rec.Drained, rec.Healthy, rec.NoDefaultRoute = false, false, false
 	rec.Joined, rec.Reach, rec.Host, rec.Sandbox = false, false, nil, ""
 	return rec
 }

@@ -36,7 +36,7 @@ func (d *Driver) admitEgress(n record.Network, modern bool) error {
 //
 // Upstream: Docker 27.5.1, 29.6.0: daemon/libnetwork/default_gateway.go, getGatewayEndpoint.
 func (d *Driver) publishAtJoinLocked(ctx context.Context, n *network, e *endpoint, sandbox string, portMap publish.Map) error {
-	if !n.rec.Options.NoDefaultRoute() || e.rec.WayOut {
+	if !n.rec.GaveNoDefaultRoute(e.rec) || e.rec.WayOut {
 		return nil
 	}
 	d.mu.Lock()
@@ -60,7 +60,7 @@ func (d *Driver) unpublishJoined(ctx context.Context, networkID, endpointID stri
 	d.mu.Lock()
 	if n := d.networks[networkID]; n != nil && n.rec.Options.Egress == record.EgressDriver && n.endpoints[endpointID] != nil {
 		for _, o := range d.siblings[n.endpoints[endpointID].sandbox] {
-			if on := d.networks[o.rec.Network]; o.rec.ID != endpointID && o.rec.Programmed && on != nil && on.rec.Options.NoDefaultRoute() {
+			if on := d.networks[o.rec.Network]; o.rec.ID != endpointID && o.rec.Programmed && on != nil && on.rec.GaveNoDefaultRoute(o.rec) {
 				list = append(list, o.rec)
 			}
 		}

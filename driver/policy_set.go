@@ -112,6 +112,7 @@ func (d *Driver) applyLiveChangeLocked(ctx context.Context, n *network, rec reco
 	if err := d.saveNetworkLocked(ctx, n, rec); err != nil {
 		return false, err
 	}
+	d.openDNS(rec)      // The policy decides whether queries are forwarded.
 	if n.traits.Spans { // The fast path entries for other hosts depend on the policy.
 		d.replaceRemoteLocked(n, d.cluster.Remote(rec))
 	}

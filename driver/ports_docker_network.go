@@ -60,7 +60,7 @@ func (d *Driver) noteDockerNetwork(n *network, req plugin.CreateEndpointRequest)
 // followDockerNetworks handles EndpointOperInfo by passing published ports between weft and Docker's networks. It logs
 // errors, because the engine ignores them. No lock is held.
 func (d *Driver) followDockerNetworks(ctx context.Context, networkID, endpointID string) {
-	if rec, ok := d.networkRecord(networkID); !ok || !rec.Options.NoDefaultRoute() {
+	if !d.lacksDefaultRoute(networkID, endpointID) {
 		return
 	}
 	err := d.withEndpointIfAny(networkID, endpointID, func(n *network, e *endpoint) error { return d.handOverPortsLocked(ctx, n, e) })

@@ -79,7 +79,7 @@ func (d *Driver) publishPortsLocked(ctx context.Context, n *network, e *endpoint
 	rec := e.rec
 	rec.Programmed, rec.Ports = true, slices.Concat(ports, added)
 	rec.Hairpin = rec.Hairpin || mode.Translated(ports)
-	if len(ports) > 0 {
+	if len(ports) > 0 && e.sandbox != "" { // During Join, only the record has the sandbox.
 		rec.Sandbox = e.sandbox
 	}
 	if err := d.updateEndpointLocked(ctx, n, e, rec, d.baseStateLocked(n, e)); err != nil {

@@ -43,6 +43,7 @@ func TestReleased(t *testing.T) {
 	}{
 		{"engine", released.WriteEngine},
 		{"between bridges", released.WriteBetweenBridges},
+		{"no default route", released.WriteNoDefaultRoute},
 		{"changed MAC", released.WriteChangedMAC},
 		{"closed ports", released.WriteClosedPorts},
 		{"identities", released.WriteIdentities},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
@@ -48,7 +49,7 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	notes := emptyGroupsNote(empty) + openedNote(was, n.Policy) + egressPolicyNote(was, text, n.Policy) + engineEgressNote(n)
 	if socket, err := find(); err == nil {
 		h, _ := p.fetchStatus(ctx, socket) // The policy is already set, so if the status request fails, only the note is omitted.
-		notes += closedPortsNote(h.KeptPorts, n.ID)
+		notes += closedPortsNote(h.KeptPorts, n.ID) + restartNote(n, h.Endpoints) + otherHostsNote(n, was)
 	}
 	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: policy updated\n%s\n%s\n%s",
 		n.Title(), notes, compose.PolicyReason, compose.PolicyOptions(now))
@@ -77,6 +78,52 @@ func closedPortsNote(saved []status.KeptPorts, network string) (notes string) {
 		}
 	}
 	return notes
+}
+
+// restartNote names the containers of this host whose default route does not suit the network's policy.
+func restartNote(n matrix.Network, endpoints []status.Endpoint) string {
+	var containers []remedy.Container
+	reason := "these containers have no default route and no DNS until they restart"
+	for _, e := range endpoints {
+		at := slices.IndexFunc(n.Members, func(m matrix.Member) bool { return m.Endpoint == e.ID })
+		if e.DNSAfterRestart == "" || at < 0 {
+			continue
+		}
+		if e.DNSAfterRestart == status.DNSCloses {
+			reason = "the DNS queries of these containers still leave until they restart"
+		}
+		name := "CONTAINER"
+		if names := n.Members[at].Names; len(names) > 0 {
+			name = names[0]
+		}
+		containers = append(containers, remedy.Container{Name: name, Uninspected: true})
+	}
+	if len(containers) == 0 {
+		return ""
+	}
+	slices.SortFunc(containers, func(a, b remedy.Container) int { return strings.Compare(a.Name, b.Name) })
+	restart := remedy.RestartAll(slices.Compact(containers)...)
+	return fmt.Sprintf("# %s: run `%s`; %s\n", reason, restart.Command, restart.Caution)
+}
+
+// otherHostsNote names the other hosts of an overlay, if the change of policy concerns their containers' default routes.
+func otherHostsNote(n matrix.Network, was string) string {
+	before, _ := policy.Parse(was)
+	after, _ := policy.Parse(n.Policy)
+	if n.VNI == 0 || before.LetsNothingLeave() == after.LetsNothingLeave() {
+		return ""
+	}
+	var hosts []string
+	for _, m := range n.Members {
+		if m.Host != "" && !m.IsHost {
+			hosts = append(hosts, m.Host)
+		}
+	}
+	if len(hosts) == 0 {
+		return ""
+	}
+	slices.Sort(hosts)
+	return fmt.Sprintf("# on %s, `weft doctor` names the containers whose DNS changes only at a restart\n", strings.Join(slices.Compact(hosts), ", "))
 }
 
 // egressPolicyNote returns a note if the new policy changes egress_policy, or if the previous egress_policy still

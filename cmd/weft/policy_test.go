@@ -117,3 +117,27 @@ func TestPolicyCommandsNoteThatEngineEgressBypassesPolicy(t *testing.T) {
 		}
 	}
 }
+
+// `weft policy set` names the containers whose default route is that of another policy, until they restart.
+func TestPolicySetNamesContainersToRestartForDNS(t *testing.T) {
+	t.Parallel()
+	x := newTestHost(t)
+	file := filepath.Join(t.TempDir(), "policy")
+	set := func(text, want string) {
+		t.Helper()
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		out, _ := x.command("policy", "set", servetest.HexID("shop"), file)
+		if !strings.Contains(out, want) || strings.Count(out, "docker restart") != strings.Count(want, "docker restart") {
+			t.Errorf("weft policy set, %s: %s\nwant %s", text, out, want)
+		}
+	}
+	x.Network("shop", 6, "")
+	x.Connect("early", "shop", "10.6.0.2", "")
+	set("egress_policy=lan", "policy updated")
+	set("egress_policy=none", "still leave until they restart: run `docker restart early`")
+	x.Connect("late", "shop", "10.6.0.3", "")
+	set("deny * -> any", "still leave until they restart: run `docker restart early`")
+	set("egress_policy=any", "no default route and no DNS until they restart: run `docker restart late`")
+}

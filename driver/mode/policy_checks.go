@@ -38,6 +38,7 @@ func Policy(n record.Network, s datapath.State) *policy.Table {
 	}
 	at := policy.Place{Bridge: s.Bridges[0].Name, LAN: s.Bridges[0].Existing, NoIPv6: !n.Has(record.IPv6)}
 	at.Switched, at.Twin = Switched(n), n.Twin
+	at.OwnDNS = n.Options.DNS
 	if len(s.VXLANs) > 0 {
 		at.Tunnel = s.VXLANs[0].Name
 	}

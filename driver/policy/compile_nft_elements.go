@@ -50,6 +50,8 @@ type Place struct {
 	// by their ports alone, because others may have their addresses.
 	Switched bool
 	Twin     bool // Twin is set for an overlapping network, whose flows are recorded with the client's bridge port
+	// OwnDNS is set if weft answers DNS queries at the gateway's address. It follows the policy itself.
+	OwnDNS bool
 }
 
 // withoutIPv6 reports whether no container has an IPv6 address. On a LAN, they may get one from a router's advertisement.
@@ -154,6 +156,9 @@ func (t *Table) Network() []datapath.Element {
 	}
 	out := []datapath.Element{{Set: datapath.SetPoliced, Link: t.place.Bridge}}
 	out = append(out, t.zoneElements(t.place.Bridge, datapath.SetOutside, datapath.SetOutsideDefault)...)
+	if !t.place.OwnDNS && t.policy.LetsNothingLeave() {
+		out = append(out, datapath.Element{Set: datapath.SetNoGatewayDNS, Link: t.place.Bridge})
+	}
 	if t.place.Twin && t.place.Tunnel != "" {
 		out = append(out, datapath.Element{Set: datapath.SetFrameTwins, Link: t.place.Tunnel})
 	}

@@ -90,6 +90,12 @@ func checkVia(n Network) error {
 // containers with --dns get both.
 func (o Options) NoDefaultRoute() bool { return len(o.EgressAllow) > 0 || o.Via.Set() }
 
+// GaveNoDefaultRoute reports whether an endpoint's container has no default route on the network, because of its options
+// or its policy.
+func (n Network) GaveNoDefaultRoute(e Endpoint) bool {
+	return n.Options.NoDefaultRoute() || e.NoDefaultRoute
+}
+
 // RoutingTable returns the number of a network's own routing table. The number is a hash between 2^30 and 2^31, far
 // above the tables that people choose.
 func RoutingTable(network string) uint32 {

@@ -146,6 +146,9 @@ type Endpoint struct {
 	Groups []string `json:",omitempty"`
 	// WayOut is set if this container is the network's egress gateway: see Options.Via.
 	WayOut bool `json:",omitempty"`
+	// NoDefaultRoute is set from Join to Leave if the container got no default route, because the policy let nothing
+	// leave at that time.
+	NoDefaultRoute bool `json:",omitempty"`
 	// Drained is set by `weft drain`. Healthy is set while the container passes its health check. Both are cleared at
 	// Leave at the latest: see [Endpoint.Announcement].
 	Drained bool `json:",omitempty"`

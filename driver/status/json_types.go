@@ -154,6 +154,8 @@ type Endpoint struct {
 	// FormerGroups is set if the container has returned without its option group. The deny rules of these groups apply to
 	// it, and their allow rules do not.
 	FormerGroups []string `json:"formerGroups,omitempty"`
+	// DNSAfterRestart is DNSCloses or DNSOpens if the container's default route is still that of an earlier policy.
+	DNSAfterRestart string `json:"dnsAfterRestart,omitempty"`
 	// AllowedAddrs are the IP addresses and subnets of the option allowed_addresses.
 	AllowedAddrs []netip.Prefix `json:"allowedAddresses,omitempty"`
 	// WayOut is set if this container is the network's egress gateway.
@@ -221,3 +223,9 @@ type Drift struct {
 
 // Tenant returns the NAME of --ipam-opt tenant=NAME, or "".
 func (n Network) Tenant() string { return n.Options["tenant"] }
+
+// These are the values of Endpoint.DNSAfterRestart.
+const (
+	DNSCloses = "closes" // the policy lets nothing leave, but the engine still forwards the container's DNS queries
+	DNSOpens  = "opens"  // the policy lets something leave, but the container has no default route
+)

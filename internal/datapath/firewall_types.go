@@ -30,6 +30,10 @@ const (
 	// SetOtherSubnets (Net, To) has the subnets of other networks to which the container with the address To is attached.
 	// The container would reply to those subnets directly, so DNATed packets from them get the bridge's source address.
 	SetOtherSubnets Set = "beside"
+	// SetNoDefaultRoute (Net) has the addresses of containers without a default route, and SetHasRoute (Net, To) the
+	// subnets to which the container with the address To has a route. Other clients get the bridge's source address.
+	SetNoDefaultRoute Set = "no_default_route"
+	SetHasRoute       Set = "has_route"
 	// SetHome (Net, Link) has subnets and their existing bridges. Packets that leave through their subnet's bridge keep
 	// their source address.
 	SetHome Set = "home"

@@ -25,6 +25,9 @@ const (
 	// SetRoutedMember has Link (the bridge of a routed network), Net (a container's address on another host) and Class.
 	SetRoutedMember Set = "routed_member"
 
+	// SetNoGatewayDNS (Link) has the bridges on which the policy also decides about port 53 of the gateway.
+	SetNoGatewayDNS Set = "no_gateway_dns"
+
 	// Sets of the table bridge weft, for frames between the ports of a bridge.
 	SetFramePort    Set = "frame_port"        // Link is a container's bridge port, and Class its policy class
 	SetFrameRemote  Set = "frame_remote"      // Net is a container's address behind the tunnel Link, and Class its policy class
@@ -44,7 +47,8 @@ const (
 // Policed reports whether the set belongs to policies.
 func (s Set) Policed() bool {
 	switch s {
-	case SetPoliced, SetMember, SetMemberAlias, SetRoutedMember, SetOutside, SetOutsideDefault, SetInto, SetOutOf, SetShutIn, SetShutOut:
+	case SetPoliced, SetMember, SetMemberAlias, SetRoutedMember, SetOutside, SetOutsideDefault, SetInto, SetOutOf, SetShutIn, SetShutOut,
+		SetNoGatewayDNS:
 		return true
 	default:
 		return s.framePoliced()

@@ -31,7 +31,7 @@ func (f *Firewall) explainLocked(err error, missing []datapath.Element) error {
 // conflicts reports whether m and h cannot both be in the set: they have the same key with other
 // data, or overlapping intervals.
 func conflicts(d ruleset.Set, m, h datapath.Element) bool {
-	keyHasTo := d.Set == datapath.SetOtherSubnets || d.Set == datapath.SetSharedSubnets
+	keyHasTo := d.Set == datapath.SetOtherSubnets || d.Set == datapath.SetSharedSubnets || d.Set == datapath.SetHasRoute
 	if ruleset.LookupOf(h) != d.Lookup() || m.Link != h.Link || keyHasTo && m.To != h.To {
 		return false
 	}

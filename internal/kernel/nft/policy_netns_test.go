@@ -5,6 +5,7 @@ import "github.com/weftnet/weft/internal/datapath"
 func policySample() []datapath.Element {
 	els := []datapath.Element{
 		{Set: datapath.SetPoliced, Link: "wfa"},
+		{Set: datapath.SetNoGatewayDNS, Link: "wfa"},
 		{Set: datapath.SetFramePort, Link: "p1", Class: 0x1234},
 		{Set: datapath.SetFrameTwins, Link: "p1"},
 		{Set: datapath.SetFrameShutIn, Link: "p1"},

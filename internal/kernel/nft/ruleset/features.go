@@ -30,6 +30,7 @@ const (
 	featureRelay
 	featurePublishAll
 	featurePolicy
+	featureNoDefaultRoute
 	featureDNS
 	featureEgressAllow
 	featureEgressGateway
@@ -72,10 +73,11 @@ var featureTable = [featureCount]struct {
 	{featurePublishAll, "publish_all", []datapath.Set{datapath.SetRemotePorts, datapath.SetHairpinAs}},
 	{featurePolicy, "policy", []datapath.Set{
 		datapath.SetPoliced, datapath.SetMember, datapath.SetMemberAlias, datapath.SetOutside, datapath.SetOutsideDefault,
-		datapath.SetInto, datapath.SetOutOf, datapath.SetShutIn, datapath.SetShutOut,
+		datapath.SetInto, datapath.SetOutOf, datapath.SetShutIn, datapath.SetShutOut, datapath.SetNoGatewayDNS,
 		datapath.SetFramePort, datapath.SetFrameRemote, datapath.SetFrameZone, datapath.SetFrameZoneDefault,
 		datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut,
 	}},
+	{featureNoDefaultRoute, "no_default_route", []datapath.Set{datapath.SetNoDefaultRoute, datapath.SetHasRoute}},
 	{featureDNS, "dns", []datapath.Set{datapath.SetDNS}},
 	{featureEgressAllow, "egress_allow", []datapath.Set{datapath.SetConfined, datapath.SetConfinedAt, datapath.SetReach, datapath.SetReachHost}},
 	{featureEgressGateway, "egress_gateway", []datapath.Set{datapath.SetDiverted, datapath.SetDivertedNet}},

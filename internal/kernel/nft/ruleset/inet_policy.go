@@ -34,7 +34,7 @@ func verdictMapSets(set datapath.Set, v6 bool, container field) []Set {
 // policySets returns the sets of the table inet weft.
 func policySets() []Set {
 	leadsTo := []field{fieldClass}
-	defs := []Set{{Set: datapath.SetPoliced, Key: []field{fieldLink}}}
+	defs := []Set{{Set: datapath.SetPoliced, Key: []field{fieldLink}}, {Set: datapath.SetNoGatewayDNS, Key: []field{fieldLink}}}
 	for _, v6 := range families {
 		defs = append(defs,
 			Set{Set: datapath.SetMember, v6: v6, Key: []field{fieldHost}, data: leadsTo},
@@ -193,10 +193,10 @@ func policies(support Support) []Rule {
 	for _, proto := range []byte{unix.IPPROTO_ICMP, unix.IPPROTO_ICMPV6} {
 		rs = append(rs, in("to_host", request, isByte(l4proto, proto), toLink(), accept), in("from_host", reply, isByte(l4proto, proto), accept))
 	}
-	// A container may use its gateway for DNS.
+	// A container may use its gateway for DNS, unless the policy lets nothing leave.
 	for _, proto := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
 		rs = append(rs,
-			in("to_host", request, isByte(l4proto, proto), isPort(53), toLink(), accept),
+			in("to_host", request, isByte(l4proto, proto), isPort(53), toLink(), isNotIn(string(datapath.SetNoGatewayDNS), iif), accept),
 			in("from_host", reply, isByte(l4proto, proto), is(sport, port(53)), accept))
 	}
 	for _, v6 := range families {

@@ -45,6 +45,11 @@ func postrouting() []Rule {
 		// through this network, whatever its default route is.
 		rs = append(rs, in("postrouting", family(v6), isIn(suffix("reply", v6), oif), isNotIn(suffix("home", v6), saddr(v6), oif), masquerade()))
 	}
+	for _, v6 := range families {
+		routeless, hasRoute := suffix("no_default_route", v6), suffix("has_route", v6)
+		// Masquerade clients to which a container without a default route could not reply.
+		rs = append(rs, in("postrouting", family(v6), isIn(routeless, daddr(v6)), isNotIn(hasRoute, saddr(v6), daddr(v6)), masquerade()))
+	}
 	rs = append(rs, masqueradeBetweenBridges()...)
 	// Other packets to containers keep their source.
 	rs = append(rs, in("postrouting", isIn("bridges", oif), verdict(expr.VerdictReturn)))

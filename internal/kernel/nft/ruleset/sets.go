@@ -121,6 +121,8 @@ func setDefs() []Set {
 			Set{Set: datapath.SetSNAT, v6: v6, Key: []field{fieldSubnet}, data: []field{fieldTo}},
 			Set{Set: datapath.SetHairpin, v6: v6, Key: []field{fieldSubnet, fieldLink}},
 			Set{Set: datapath.SetOtherSubnets, v6: v6, Key: []field{fieldSubnet, fieldTo}},
+			Set{Set: datapath.SetNoDefaultRoute, v6: v6, Key: []field{fieldHost}},
+			Set{Set: datapath.SetHasRoute, v6: v6, Key: []field{fieldSubnet, fieldTo}},
 			Set{Set: datapath.SetHome, v6: v6, Key: []field{fieldSubnet, fieldLink}},
 			Set{Set: datapath.SetReply, v6: v6, Key: []field{fieldLink}},
 			Set{Set: datapath.SetAttached, v6: v6, Key: []field{fieldLink, fieldHost}},
@@ -210,7 +212,7 @@ func (d Set) perFamily() bool {
 		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, SetGuestLinks, SetMDNSFiltered, datapath.SetPortsOnly,
 		datapath.SetLANParents:
 		return false
-	case datapath.SetPoliced, datapath.SetHostFirewall, datapath.SetFrameTwins,
+	case datapath.SetPoliced, datapath.SetNoGatewayDNS, datapath.SetHostFirewall, datapath.SetFrameTwins,
 		datapath.SetFramePort, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut:
 		return false
 	default:

@@ -74,6 +74,13 @@ func (l *lookup) serverCause(ctx context.Context, src Sources) cause {
 	if l.withheldFrom.IsValid() {
 		return l.notForwardedCause()
 	}
+	network := networkLettingNothingLeave(src.Policies, l.sender.Endpoints)
+	if network != "" && l.Status != stubresolver.NotFound && !l.advertised {
+		why := fmt.Sprintf("the name does not resolve, because the policy of network %s lets nothing leave, not even DNS queries", network)
+		do := fmt.Sprintf("check the name, if it is a container's; for outside names, add an allow rule for what %s must reach, "+
+			"and restart it (docs/policy.md)", l.sender.Name)
+		return cause{Policy, network, why, do}
+	}
 	for _, server := range l.servers {
 		if l.Status == stubresolver.NotFound || server.IsLoopback() {
 			continue

@@ -42,6 +42,9 @@ func (w *pathCheck) noRouteCause() cause {
 		return cause{InternalNetwork, e.NetworkName,
 			fmt.Sprintf("network %s is internal, so %s has no route to %s", e.NetworkName, w.From.Name, w.To.Addr), w.letOutAdvice()}
 	}
+	if network := networkLettingNothingLeave(w.policies, w.From.Endpoints); network != "" {
+		return w.nothingLeavesCause(network)
+	}
 	return cause{NoRoute, w.From.Name, fmt.Sprintf("%s has no route to %s", w.From.Name, w.To.Addr), routeRemedy(w.From)}
 }
 

@@ -18,6 +18,8 @@ const (
 	PolicyLost          Code = "policy-lost"
 	PolicyTemporary     Code = "policy-temporary"
 	WayOutBypassed      Code = "way-out-bypassed"
+	DNSStillOpen        Code = "dns-still-open"
+	DefaultRouteMissing Code = "default-route-missing"
 	DNSWithheld         Code = "dns-withheld"
 	DNSRouteUnneeded    Code = "dns-route-unneeded"
 	PoolFull            Code = "pool-full"
@@ -112,6 +114,16 @@ var containerKinds = map[Code]Kind{
 		Severity: Warning, Title: "a container can bypass its egress gateway", From: []Code{WayOutMissing},
 		Follows: "it may reach the LAN and the internet past the tunnel, and Docker may resolve its names from the host",
 		Do:      "disconnect it from the other network, or create that network with --internal",
+	},
+	DNSStillOpen: {
+		Severity: Warning, Title: "a container started before its policy let nothing leave",
+		Follows: "Docker still forwards its DNS queries, which can carry data out",
+		Do:      "docker restart CONTAINER",
+	},
+	DefaultRouteMissing: {
+		Severity: Warning, Title: "a container started while its policy let nothing leave",
+		Follows: "it has no default route on that network, and reaches nothing outside through it",
+		Do:      "docker restart CONTAINER",
 	},
 	DNSWithheld: {
 		Severity: Warning, Title: "this Docker forwards no DNS queries of containers without a default route",

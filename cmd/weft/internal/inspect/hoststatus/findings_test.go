@@ -36,6 +36,7 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 		health.PortWithheld:    func(h *Host) { h.Endpoints = []status.Endpoint{{WithheldPorts: make([]status.WithheldPort, 1)}} },
 		health.AddressConflict: func(h *Host) { h.Endpoints = []status.Endpoint{{Conflicts: make([]status.Conflict, 1)}} },
 		health.PortLost:        func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", ClosedPorts: []string{"8080:80"}}} },
+		health.DNSStillOpen:    func(h *Host) { h.Endpoints = []status.Endpoint{{DNSAfterRestart: status.DNSCloses}} },
 		health.SenderRefused:   func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", Refused: map[string]uint64{"arp": 3}}} },
 		health.SenderUnchecked: func(h *Host) { h.Networks = []status.Network{{ID: "n", Unchecked: true}} },
 		health.PoolFull:        func(h *Host) { h.Pools = []report.Pool{{Warning: "nearly full"}} },

@@ -37,6 +37,13 @@ func (z zone) networkName() string {
 	return strings.ToLower(name)
 }
 
+// forwards reports whether queries for other names go to the host's resolvers. They must not take a path that the
+// containers do not have.
+func (z zone) forwards() bool {
+	o := z.rec.Options
+	return (o.Egress == record.EgressDriver || o.Egress == record.EgressEngine) && !o.Policy.LetsNothingLeave()
+}
+
 // qualified returns the addresses of CONTAINER.NETWORK or CONTAINER.NETWORK.internal.
 func (z zone) qualified(name string) []netip.Addr {
 	networkName := z.networkName()
@@ -114,12 +121,9 @@ func (s *Server) zonesOf(first zone, a netip.Addr) []zone {
 
 // forContainers returns the resolver for a network's containers on this host.
 func (s *Server) forContainers(z zone) resolver.Config {
-	egress := z.rec.Options.Egress
 	return resolver.Config{
-		Link: z.bridge.Name,
-		// Queries are forwarded only for these egress modes. With any other mode, a query from the host would take a
-		// path that the containers do not have.
-		Forward: egress == record.EgressDriver || egress == record.EgressEngine,
+		Link:    z.bridge.Name,
+		Forward: z.forwards(),
 		Permits: func(a netip.Addr) bool {
 			_, ok := z.ContainerAt(z.rec, a)
 			return ok

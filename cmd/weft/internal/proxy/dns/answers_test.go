@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
@@ -114,7 +115,7 @@ func TestRecreatedNetworkGetsNewResolver(t *testing.T) {
 		id := string(egress)
 		open(t, s, id, "10.1.0.1/24", "a.test=web", egress)
 		all := s.listeners()
-		c, ok := all[listener{id, netip.MustParseAddrPort("10.1.0.1:153")}]
+		c, ok := all[listener{id, netip.MustParseAddrPort("10.1.0.1:153"), forwards}]
 		if len(all) != 2 || !ok || c.Forward != forwards || all[listener{at: s.c.Host}].Forward {
 			t.Errorf("egress=%s: %d listeners, forwarding %t", egress, len(all), c.Forward)
 		}
@@ -138,6 +139,19 @@ func TestNamesOfSecondNetworkNeedNoContainerID(t *testing.T) {
 	for client, want := range map[string]bool{"10.1.0.2": true, "10.1.0.3": false} {
 		if _, found := s.forContainers(front).Find("db", netip.MustParseAddr(client)); found != want {
 			t.Errorf("%s finds db: %t, want %t", client, found, want)
+		}
+	}
+}
+
+func TestResolverStopsForwardingWhenPolicyLetsNothingLeave(t *testing.T) {
+	s := newServer()
+	z := open(t, s, "front", "10.1.0.1/24", "a.test=web", record.EgressDriver)
+	before := s.listeners()
+	z.rec.Options.Policy.Egress = policy.EgressNone
+	s.replace("front", z)
+	for l, c := range s.listeners() {
+		if _, runsOn := before[l]; c.Forward || runsOn && l.network != "" {
+			t.Errorf("the resolver at %s: forwards %t, is kept %t", l.at, c.Forward, runsOn)
 		}
 	}
 }

@@ -75,6 +75,8 @@ func (s *Server) all() []zone {
 type listener struct {
 	network string // the network's ID, or "" for the host's resolver
 	at      netip.AddrPort
+	// forwards is part of the identity, so that the resolver is replaced when a new policy changes it.
+	forwards bool
 }
 
 // listeners returns the resolvers that must run.
@@ -83,7 +85,7 @@ func (s *Server) listeners() map[listener]resolver.Config {
 	for _, z := range s.all() {
 		all[listener{at: s.c.Host}] = s.forHost()
 		for _, a := range z.bridge.Addrs {
-			all[listener{z.rec.ID, netip.AddrPortFrom(a.Addr(), resolver.Port)}] = s.forContainers(z)
+			all[listener{z.rec.ID, netip.AddrPortFrom(a.Addr(), resolver.Port), z.forwards()}] = s.forContainers(z)
 		}
 	}
 	return all
