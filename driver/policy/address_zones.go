@@ -29,7 +29,7 @@ func zones(p Policy) []zone {
 	byKind := p.TellsLANFromInternet()
 	nets := slices.Concat(everywhere, named)
 	if byKind {
-		nets = slices.Concat(nets, privateNets, p.onLink)
+		nets = slices.Concat(nets, privateNets, p.OnLink)
 	}
 	nets = withNAT64(nets)
 	slices.SortFunc(nets, netip.Prefix.Compare)
@@ -37,7 +37,7 @@ func zones(p Policy) []zone {
 	sets := map[string]*netipx.IPSetBuilder{}
 	var order []string
 	for _, n := range nets {
-		key := zoneName(n, named, p.onLink, byKind)
+		key := zoneName(n, named, p.OnLink, byKind)
 		if sets[key] == nil {
 			sets[key] = &netipx.IPSetBuilder{}
 			order = append(order, key)

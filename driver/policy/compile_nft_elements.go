@@ -95,7 +95,7 @@ func newTable(p Policy, at Place, subnets []netip.Prefix) *Table {
 	r := &rules{policy: p, place: at, named: p.Groups(), former: p.formerEntries(), routedSubnets: subnets}
 	r.dependsOnLink = p.TellsLANFromInternet()
 	if at.withoutIPv6() {
-		p.onLink = nil // Only the proxy of published ports has IPv6 clients, and it needs no zone.
+		p.OnLink = nil // Only the proxy of published ports has IPv6 clients, and it needs no zone.
 	}
 	r.zones = zones(p)
 	r.routedZones = zonesWithin(r.zones, subnets)

@@ -12,7 +12,7 @@ import (
 // WithOnLink returns the policy as it applies on a host with these on-link IPv6 prefixes. The result is for decisions
 // only: its text does not have the prefixes.
 func (p Policy) WithOnLink(prefixes []netip.Prefix) Policy {
-	p.onLink = PublicPrefixes(prefixes)
+	p.OnLink = PublicPrefixes(prefixes)
 	return p
 }
 
@@ -34,7 +34,7 @@ func (p Policy) TellsLANFromInternet() bool {
 
 // isOnLink reports whether a party is an outside address in one of the host's on-link prefixes.
 func (p Policy) isOnLink(x Party) bool {
-	return !x.Member && slices.ContainsFunc(p.onLink, func(prefix netip.Prefix) bool { return prefix.Contains(x.Addr) })
+	return !x.Member && slices.ContainsFunc(p.OnLink, func(prefix netip.Prefix) bool { return prefix.Contains(x.Addr) })
 }
 
 // asLAN returns a party as the second verdict sees it.
@@ -54,7 +54,7 @@ func (t *Table) OnLink() []netip.Prefix {
 	if t == nil {
 		return nil
 	}
-	return t.policy.onLink
+	return t.policy.OnLink
 }
 
 // WithOnLink returns the Table for a host with these on-link IPv6 prefixes, or t itself if they change nothing. here

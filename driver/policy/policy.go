@@ -17,8 +17,8 @@ type Policy struct {
 	Allow  []Rule `json:",omitempty"`
 	Deny   []Rule `json:",omitempty"`
 	Egress Egress `json:",omitempty"`
-
-	onLink []netip.Prefix // the host's public on-link prefixes; see [Policy.WithOnLink]
+	// OnLink has the host's public on-link prefixes, and is never stored; see [Policy.WithOnLink].
+	OnLink []netip.Prefix `json:"-"`
 }
 
 // Egress selects the destinations outside the network that are allowed without a rule.
