@@ -86,6 +86,7 @@ linters:
             - "!**/cmd/weft/internal/inspect/doctor/**"
             - "!**/cmd/weft/internal/inspect/hostinfo/**"
             - "!**/cmd/weft/internal/manage/create/**"
+            - "!**/cmd/weft/internal/manage/upgradenotes/**"
           deny:
             - {pkg: github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo, desc: only commands inspect the host; the plugin has internal/kernel}
         doctor:

@@ -205,14 +205,15 @@ func TestHostAccessLeavesOtherInterfacesToHostFirewall(t *testing.T) {
 			greetAt80(t, h.ns)
 			box := h.runPublisher(t)
 			wantGreeted(t, "the host's address on its own LAN", toHostLAN("80", box)...)
-			wantGreeted(t, "despite the policy", toLANContainer("20", h.ns, h.onBridge, guest)...)
+			wantGreeted(t, "despite the policy", toLANContainer("20", h.ns, h.onBridge)...)
 			wantGreeted(t, "the published port", toHostLAN("8080", h.behindCard)...)
-			wantReached(t, "another card, under the policy", false, toLANContainer("20", h.behindCard)...)
+			wantReached(t, "another card and a virtual machine, under the policy", false, toLANContainer("20", h.behindCard, guest)...)
 
-			h.iptables("-A FORWARD -i eth1 -j ACCEPT")
-			wantGreeted(t, "another card, with a rule", toLANContainer("20", h.behindCard)...)
+			h.iptables("-A FORWARD -i eth1 -j ACCEPT", "-A FORWARD -i virbr0 -j ACCEPT")
+			wantGreeted(t, "the same, with rules", toLANContainer("20", h.behindCard, guest)...)
 
-			h.iptables("-D FORWARD -i eth1 -j ACCEPT", "-A FORWARD -i eth1 -j DROP", "-A FORWARD -i virbr0 -j DROP")
+			h.iptables("-D FORWARD -i eth1 -j ACCEPT", "-D FORWARD -i virbr0 -j ACCEPT")
+			h.iptables("-A FORWARD -i eth1 -j DROP", "-A FORWARD -i virbr0 -j DROP")
 			wantReached(t, "with rules that drop", false, toLANContainer("20", h.behindCard, guest)...)
 			h.iptables("-P FORWARD ACCEPT")
 			wantReached(t, "with these rules alone", false, toLANContainer("20", h.behindCard, guest)...)
@@ -222,28 +223,12 @@ func TestHostAccessLeavesOtherInterfacesToHostFirewall(t *testing.T) {
 	}
 }
 
-func TestHostAccessTellsLinksOfVirtualMachinesFromUplinks(t *testing.T) {
-	h := newVLANHost(t, "macvlan", "true")
-	guest := h.behindBridge(t, "virbr0", "7")
-	h.runPublisher(t)
-	h.change("ip route add 10.70.0.0/24 via 10.7.0.2")
-	wantGreeted(t, "a virtual machine routes for others", toLANContainer("20", guest)...)
-	h.change("ip route add default via 10.7.0.2 metric 2000")
-	wantReached(t, "the bridge leads to the internet", false, toLANContainer("20", guest)...)
-	h.change("ip link set eth1 down; ip link set eth1 name vboxnet0 up")
-	wantGreeted(t, "VirtualBox", connection{h.behindCard, "10.9.0.20:80"})
-}
-
-func TestForwardingGuardPassesGuestsButNotOtherCards(t *testing.T) {
+func TestForwardingGuardKeepsOtherCardsFromLANContainers(t *testing.T) {
 	h := newVLANHost(t, "macvlan", "true")
 	h.sh("sysctl -qw net.ipv6.conf.all.forwarding=0; ip6tables-nft -P FORWARD ACCEPT")
 	h.runPublisher(t)
 	try := connection{h.behindCard, "[fd00:9::20]:80"}
 	wantReached(t, "another card", false, try)
-	const rename = "ip link set %s down; ip link set %[1]s name %s up; ip addr add fd00:5::1/64 dev %[2]s nodad"
-	h.change(fmt.Sprintf(rename, "eth1", "vmnet8"))
-	wantGreeted(t, "a guest", try)
-	h.change(fmt.Sprintf(rename, "vmnet8", "eth1"))
 	h.change("ip6tables-nft -A FORWARD -i eth1 -o wfs+ -j ACCEPT; ip6tables-nft -P FORWARD DROP; sysctl -qw net.ipv6.conf.all.forwarding=1")
 	wantGreeted(t, "another card, after the steps of the manual", try)
 }
@@ -263,7 +248,7 @@ func TestPublishedPortOfLANContainerKeepsRoutingByMark(t *testing.T) {
 	})
 }
 
-func TestVPNClientReachesLANContainerUnlessRuleDropsIt(t *testing.T) {
+func TestVPNClientReachesLANContainerOnlyIfFirewallAdmitsIt(t *testing.T) {
 	tiertest.OnlyAll(t, "needs wireguard-go")
 	h := newVLANHost(t, "macvlan", "true")
 	h.runPublisher(t)
@@ -272,18 +257,23 @@ func TestVPNClientReachesLANContainerUnlessRuleDropsIt(t *testing.T) {
 		[2]netip.Addr{netip.MustParseAddr("10.5.0.1"), netip.MustParseAddr("10.5.0.2")},
 		[2]netip.Addr{netip.MustParseAddr("10.4.0.1"), netip.MustParseAddr("10.4.0.2")})
 	client.Exec("ip", "route", "add", "10.9.0.0/24", "via", "10.4.0.1")
-	wantGreeted(t, "despite the policy", connection{client, "10.9.0.20:80"})
-	h.change("iptables-nft -A FORWARD -s 10.4.0.2 -j DROP")
-	wantReached(t, "with a rule", false, connection{client, "10.9.0.20:80"})
+	try := connection{client, "10.9.0.20:80"}
+	wantReached(t, "under the policy DROP", false, try)
+	for _, rule := range []string{"-s 10.4.0.0/24", "-s 10.4.0.2 -d 10.9.0.0/24", "-s 10.4.0.0/24 -o wfs+"} {
+		h.change("iptables-nft -A FORWARD " + rule + " -j ACCEPT")
+		wantGreeted(t, rule, try)
+		h.change("iptables-nft -D FORWARD " + rule + " -j ACCEPT")
+	}
+	wantReached(t, "without these rules", false, try)
 }
 
-func TestForwardRuleForGuestsEndsWithHostAccess(t *testing.T) {
+func TestForwardRuleForOnLinkDevicesEndsWithHostAccess(t *testing.T) {
 	tiertest.OnlyAll(t, "takes seconds")
 	h := newVLANHost(t, "macvlan", "true")
 	const show, tag = "iptables-nft -S FORWARD; ip6tables-nft -S FORWARD", "0x46000000"
 	h.change("iptables-nft-save | iptables-nft-restore")
 	if rules := h.sh(show); strings.Count(rules, tag) != 2 {
-		t.Errorf("want one rule for guests in each IP family:\n%s", rules)
+		t.Errorf("want one rule for on-link devices in each IP family:\n%s", rules)
 	}
 	_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{
 		NetworkID: net1, IPv4Data: []*wire.IPAMData{{Pool: "10.3.0.0/24", Gateway: "10.3.0.1/24"}},

@@ -16,6 +16,9 @@ import (
 // let every interface past the rules in FORWARD.
 const releaseWithOpenLANPaths = releasetest.SecondStable
 
+// releaseWithOpenGuestLinks is the last release that let VPN clients and virtual machines past the policy of FORWARD.
+const releaseWithOpenGuestLinks = "9c8e5143"
+
 // allowRouteMoves allows the log lines of changes from or to such a release, on a host with one LAN container that has
 // published ports and no host access.
 func allowRouteMoves(e *harness.Engine, changes int) {
@@ -60,7 +63,7 @@ func TestUpgradeClosesPathsToRunningLANContainers(t *testing.T) {
 	device := deviceBehind(t, h, "eth1", "10.5.0", false)
 	guest := deviceBehind(t, h, "virbr0", "10.7.0", true)
 	h.Net(t, "sh", "-ec", `ip link add iot0 up type veth peer name iot1; ip link set iot1 up
-		iptables-nft -P FORWARD DROP; iptables-nft -A FORWARD -i eth1 -j DROP`)
+		iptables-nft -P FORWARD DROP; iptables-nft -A FORWARD -i eth1 -j DROP; iptables-nft -A FORWARD -i virbr0 -o wfs+ -d $0 -j ACCEPT`, web)
 	h.Must(t, "plugin", "create", harness.PluginName, earlier)
 	h.Must(t, "plugin", "enable", harness.PluginName)
 	h.WeftNetwork(t, "iot", "--subnet", "203.0.113.0/24", "--gateway", "203.0.113.1", "-o", "parent=iot0", "-o", "mode=macvlan")
@@ -104,6 +107,52 @@ func TestUpgradeClosesPathsToRunningLANContainers(t *testing.T) {
 			t.Errorf("explain of port %s: %v, want %q:\n%s", port, err, want, out)
 		}
 	}
-	h.Net(t, "iptables-nft", "-A", "FORWARD", "-i", "virbr0", "-j", "DROP")
+	h.Net(t, "iptables-nft", "-D", "FORWARD", "-i", "virbr0", "-o", "wfs+", "-d", web, "-j", "ACCEPT")
 	awaitClosed(t, guest, web+":80")
+}
+
+// TestInstallPrintsRuleThatVPNClientsNeed has a VPN whose rule names the LAN's card, and one without any rule.
+func TestInstallPrintsRuleThatVPNClientsNeed(t *testing.T) {
+	t.Parallel()
+	const web = "198.51.100.161"
+	earlier := releasetest.Bundle(t, releaseWithOpenGuestLinks)
+	h := newInstallHost(t, nil)
+	admitted := deviceBehind(t, h, "vmnet1", "10.5.0", false)
+	stranger := deviceBehind(t, h, "virbr0", "10.7.0", true)
+	h.Net(t, "sh", "-ec", "iptables-nft -P FORWARD DROP; iptables-nft -A FORWARD -i vmnet1 -o lan0 -j ACCEPT")
+	h.Must(t, "plugin", "create", harness.PluginName, earlier)
+	h.Must(t, "plugin", "enable", harness.PluginName)
+	h.WeftNetwork(t, "lan", lan4Args("-o", "mode=macvlan", "-o", "host_access=true")...)
+	h.Run(t, "web", "--network", "lan", "--ip", web)
+	h.Allow(" -I FORWARD ", 0, harness.HookMoves, "the test changes FORWARD")
+	h.Sees(t, admitted, web+":80", "web")
+	h.Sees(t, stranger, web+":80", "web")
+
+	const copied = "iptables -A FORWARD -i vmnet1 -o wfs+ -j ACCEPT"
+	h.warns(t, "install --dry-run", "admits them only to lan0; to keep that path, type `"+copied+"`")
+	runScript(t, h.Engine, copied)
+	flow := harness.StartFlow(t, admitted, web+":53")
+	h.warns(t, "install", "the clients on virbr0 lose the LAN containers")
+	flow.CheckNoLoss(t)
+	h.Sees(t, admitted, web+":80", "web")
+	awaitClosed(t, stranger, web+":80")
+
+	h.Net(t, "sh", "-ec", "iptables-nft -A FORWARD -i virbr0 -o lan0 -j DROP; iptables-nft -A FORWARD -i virbr0 -j ACCEPT")
+	h.Sees(t, stranger, web+":80", "web")
+	_, command, found := strings.Cut(doctorRemedies(t, h.Engine)["rule-bypassed"], "type as root: ")
+	if !found {
+		t.Fatal("doctor does not name the rule that drops only towards the card")
+	}
+	runScript(t, h.Engine, command)
+	awaitClosed(t, stranger, web+":80")
+	wantRemedy(t, h.Engine, "rule-bypassed", "")
+}
+
+// warns runs the bundle's command, which must succeed and print a text to standard error.
+func (h installHost) warns(t *testing.T, line, want string) {
+	t.Helper()
+	script := fmt.Sprintf("%s %s/weft %s --bin-dir %s 2>&1", h.busEnv(), harness.Suite.Bundle, line, h.Home())
+	if out, err := h.AsUser("sh", "-c", script); err != nil || !strings.Contains(out, want) {
+		t.Fatalf("weft %s: %v, want %q:\n%s", line, err, want, out)
+	}
 }

@@ -275,6 +275,9 @@ func (h subnetRouter) checkAppendedRules(t *testing.T) {
 	h.peer.Net(t, "ip", "route", "replace", "fd05::/64", "dev", "tailscale0", "table", "52")
 	toLAN := pathsTo(guest, "80", lanStation4, harness.Client6)
 	overTailnet := []tcpPath{{h.tailnet, lanStation4 + ":80"}, {h.tailnet, "[fd05::2]:80"}}
+	h.Allow(" -I FORWARD ", 0, harness.HookMoves, "the test changes FORWARD")
+	h.Net(t, "iptables", "-P", "FORWARD", "ACCEPT")
+	t.Cleanup(func() { h.Net(t, "iptables", "-P", "FORWARD", "DROP") })
 	wantPathsOpen(t, slices.Concat(toLAN, overTailnet)...)
 
 	for _, tables := range []string{"iptables", "ip6tables"} {

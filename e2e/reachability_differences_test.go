@@ -19,7 +19,7 @@ var intendedDifferences = []reachability.Difference{
 	{Row: "from a container to another program's bridge, such as `virbr0`", Want: forwardChainDecidesAboutOtherBridges},
 	{Row: "IPv6 between such a bridge and the host's cards, if the driver has turned forwarding on", Want: guardSparesOtherBridges},
 	{Row: "the host, and containers on its bridges", Want: hostAccessAdmitsHostAndBridges},
-	{Row: "clients on the host's tunnels and other bridges", Want: hostAccessAdmitsVirtualMachines},
+	{Row: "clients on the host's tunnels and other bridges", Want: hostAccessLeavesVirtualMachinesToFirewall},
 	{Row: "from a container to the host", Want: hostAccessLeadsToHost},
 	{Row: "`-p`", Want: lanContainersPublishPorts},
 }
@@ -83,8 +83,11 @@ func hostAccessAdmitsHostAndBridges(c reachability.Case) (reachability.Want, boo
 	return reachability.Want{Open: c.HasFamily(c.From)}, admitted && c.HasHostAccess(c.To)
 }
 
-func hostAccessAdmitsVirtualMachines(c reachability.Case) (reachability.Want, bool) {
-	return reachability.Want{Open: !c.DropRules}, c.From.IsVM() && c.HasHostAccess(c.To)
+// hostAccessLeavesVirtualMachinesToFirewall follows the policy of FORWARD. Docker always sets DROP for IPv4. For IPv6,
+// it does so only if one of its own bridges has IPv6, and otherwise weft's guard spares the virtual machine's bridge.
+func hostAccessLeavesVirtualMachinesToFirewall(c reachability.Case) (reachability.Want, bool) {
+	policyAccepts := c.Target.Addr().Is6() && !c.HasDockerBridgeWithIPv6()
+	return reachability.Want{Open: policyAccepts && !c.DropRules}, c.From.IsVM() && c.HasHostAccess(c.To)
 }
 
 // hostAccessLeadsToHost wants a container to reach on the host what a device on the LAN reaches.

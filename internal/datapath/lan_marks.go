@@ -7,7 +7,7 @@ const (
 	TagMask = 0xff000000 &^ AcceptMark
 	// PortTag selects the routing tables of LAN networks without host access.
 	PortTag = 0x47000000
-	// GuestTag lets a packet pass the policy of FORWARD, but none of its rules. Guests are the clients of a VPN on the
-	// host, and virtual machines on its bridges.
-	GuestTag = 0x46000000
+	// OnLinkTag lets a packet pass the policy of FORWARD, but none of its rules. It is for on-link devices: those that
+	// share a parent's link with the containers.
+	OnLinkTag = 0x46000000
 )

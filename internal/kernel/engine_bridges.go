@@ -27,8 +27,8 @@ func (k *Kernel) followClientLinks(ctx context.Context, changed <-chan struct{})
 	}
 }
 
-// refreshClientLinks tells the firewall which bridges are the engine's, and which other links lead to guests. The sets
-// stay empty while no network has host access, so that an idle plugin creates no table.
+// refreshClientLinks tells the firewall which bridges are the engine's. The set stays empty while no network has
+// host access, so that an idle plugin creates no table.
 func (k *Kernel) refreshClientLinks(ctx context.Context) (err error) {
 	k.clientLinksMu.Lock()
 	defer k.clientLinksMu.Unlock()
@@ -37,13 +37,6 @@ func (k *Kernel) refreshClientLinks(ctx context.Context) (err error) {
 		if all, err = k.links.List(ctx); err != nil {
 			return fmt.Errorf("list links: %w", err)
 		}
-	}
-	guests, err := k.guestLinksAmong(ctx, all)
-	if err != nil {
-		return err
-	}
-	if err := k.firewall.SetGuestLinks(ctx, guests); err != nil {
-		return err
 	}
 	return k.firewall.SetEngineBridges(ctx, engineBridgesAmong(all))
 }

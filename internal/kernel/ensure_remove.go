@@ -102,7 +102,7 @@ func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done)
 		}
 	}
 	if s.Hook || forLAN {
-		k.updateGuestRule(ctx)
+		k.updateOnLinkRule(ctx)
 	}
 	return nil
 }
@@ -192,7 +192,7 @@ func (k *Kernel) Remove(ctx context.Context, s datapath.State) error {
 		k.exempt(ctx, s, false)
 	}
 	if slices.ContainsFunc(rules, isHostSubInterface) {
-		k.updateGuestRule(ctx)
+		k.updateOnLinkRule(ctx)
 	}
 	if s.Hook {
 		_, err := k.hook.Remove(ctx)
@@ -211,7 +211,7 @@ func (k *Kernel) forgetRestored(els []datapath.Element) {
 // packet passes the new rules without them. It also lets the veth pairs of earlier releases receive BIG TCP packets.
 func (k *Kernel) Renew(ctx context.Context, s datapath.State) error {
 	k.links.AcceptBigTCP(s.Veths)
-	k.updateGuestRule(ctx) // The new tables need it, and those of release 1.1.0 did not.
+	k.updateOnLinkRule(ctx) // The new tables need it, and those of release 1.1.0 did not.
 	if err := k.firewall.Renew(ctx, s.Elements); err != nil || len(s.Elements) > 0 {
 		return err
 	}
@@ -229,7 +229,7 @@ func (k *Kernel) Kept(ctx context.Context) ([]datapath.Element, error) { return 
 // held ports only after Ensure has adopted them, so that a reservation in progress is not mistaken for a leak.
 //
 // It also updates what follows other programs and is in no State: the sets of uplinks and of Docker's bridges, the
-// FORWARD rules for established connections and for guests, and those that iptables-restore has changed.
+// FORWARD rules for established connections and for on-link devices, and those that iptables-restore has changed.
 func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	var s datapath.State
 	moves := k.moves.Load()
@@ -297,7 +297,7 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 		return datapath.State{}, err
 	}
 	k.hook.PlaceEstablishedRule(ctx)
-	k.updateGuestRule(ctx)
+	k.updateOnLinkRule(ctx)
 	return s, nil
 }
 

@@ -75,9 +75,9 @@ func (k *Kernel) PruneHostAccess(ctx context.Context) error {
 	return errors.Join(k.hostRedirects.Prune(ctx, k.Present), k.sourceFilters.Prune(ctx, k.Present))
 }
 
-// updateGuestRule keeps the FORWARD rule for VPN clients and virtual machines while a network has host access.
-func (k *Kernel) updateGuestRule(ctx context.Context) {
-	k.hook.SetGuestRule(ctx, k.firewall.HasHostAccess)
+// updateOnLinkRule keeps the FORWARD rule for on-link devices while a network has host access.
+func (k *Kernel) updateOnLinkRule(ctx context.Context) {
+	k.hook.SetOnLinkRule(ctx, k.firewall.HasHostAccess)
 }
 
 func isHostSubInterface(e datapath.Element) bool { return e.Set == datapath.SetOwn }

@@ -56,12 +56,12 @@ func (k *Kernel) listen(ctx context.Context, what string, watch func(context.Con
 
 // HookDue receives a value when a FORWARD chain without weft's rule got another rule or a policy, as when a firewall
 // starts. The chain may need weft's rule from then on. With host access, that holds for every FORWARD chain, because the
-// rule for guests must stay below the host's.
+// rule for on-link devices must stay below the host's.
 func (k *Kernel) HookDue() <-chan struct{} { return k.hookDue }
 
 func (k *Kernel) watchFirewall(ctx context.Context, damaged func()) error {
 	return k.firewall.Watch(ctx, damaged, func(v6 bool) {
-		if !k.hook.Installed(v6) || k.hook.AdmitsGuests() {
+		if !k.hook.Installed(v6) || k.hook.AdmitsOnLink() {
 			supervise.Wake(k.hookDue)
 		}
 	})

@@ -22,6 +22,9 @@ type Drivers struct {
 // IsWeft reports whether a network is weft's.
 func (d Drivers) IsWeft(n *Network) bool { return slices.Contains(d.Weft, n.Name) }
 
+// HasDockerBridgeWithIPv6 reports whether Docker has turned IPv6 forwarding on, for a bridge of its own.
+func (d Drivers) HasDockerBridgeWithIPv6() bool { return !d.IsWeft(app) || !d.IsWeft(proxy) }
+
 // HasHostAccess reports whether a node is a container on a network with host_access.
 func (d Drivers) HasHostAccess(n *Node) bool {
 	return n.Container && slices.Contains(d.HostAccess, n.Networks[0].Name)

@@ -31,14 +31,14 @@ var engineIsolation = []string{"-j DOCKER-ISOLATION-STAGE-1", "-j DOCKER-FORWARD
 // is the first if there is no such jump. So users' rules in DOCKER-USER apply to weft's containers as to the engine's,
 // and a RETURN from there does not lead to the engine's DROP. If the jumps with which the engine isolates its own
 // networks come next, the rule follows them too. Hook also keeps a second rule, which accepts established connections
-// earlier, and a third for the guests of LAN networks.
+// earlier, and a third for the on-link devices of LAN networks.
 type Hook struct {
 	log  logrus.FieldLogger
 	rule acceptRule
 	// established is the rule that accepts established connections earlier.
 	established  acceptRule
-	guests       acceptRule
-	admitsGuests atomic.Bool
+	onLink       acceptRule
+	admitsOnLink atomic.Bool
 	dirs         []string // directories that are searched for iptables before PATH
 	replaced     replacements
 
@@ -55,10 +55,10 @@ type Hook struct {
 	placementFailed bool
 	// correctionFailed is set if the last attempt to convert or replace rules has failed, and was logged.
 	correctionFailed bool
-	// guestsSeen has the place of the rule for guests in each chain, as last read; it is nil until then.
-	// guestsFailed is set if the last attempt to correct it has failed, and was logged.
-	guestsSeen   []guestPlacement
-	guestsFailed bool
+	// onLinkSeen has the place of the rule for on-link devices in each chain, as last read; it is nil until then.
+	// onLinkFailed is set if the last attempt to correct it has failed, and was logged.
+	onLinkSeen   []onLinkPlacement
+	onLinkFailed bool
 	// installed has, for each IP family, whether all its chains had the rule when they were last read.
 	installed map[iptables.Protocol]bool
 }
@@ -70,7 +70,7 @@ func NewHook(log logrus.FieldLogger, comment string) *Hook {
 		log:         log,
 		rule:        acceptRule{comment: comment},
 		established: acceptRule{comment: comment, established: true},
-		guests:      acceptRule{comment: comment, guests: true},
+		onLink:      acceptRule{comment: comment, onLink: true},
 		dirs:        []string{"/usr/sbin", "/sbin"},
 		tools:       map[string]*iptables.IPTables{},
 		warned:      map[string]bool{},
@@ -90,7 +90,7 @@ type forwardChain struct {
 	// correct position. A place of 0 means that no rule is needed.
 	place, after int
 	established  placement
-	guests       guestPlacement
+	onLink       onLinkPlacement
 }
 
 // Ensure adds weft's rule to the FORWARD chains that need it, deletes superfluous copies, and returns a line for each
@@ -166,7 +166,7 @@ func (h *Hook) Remove(ctx context.Context) (removed []string, err error) {
 			errs = append(errs, err)
 		}
 		remove(h.established.args(), c.established.copies)
-		remove(h.guests.args(), c.guests.copies)
+		remove(h.onLink.args(), c.onLink.copies)
 		remove(h.rule.args(), len(c.ours))
 		remove(h.established.argsWithoutMark(), len(c.damaged(h.established)))
 		remove(h.rule.argsWithoutMark(), len(c.damaged(h.rule)))
@@ -236,13 +236,13 @@ func (h *Hook) chainsLocked(ctx context.Context) ([]forwardChain, error) {
 				h.installed[proto] = false
 			}
 			t.established = placeEstablished(lines, h.established.args(), h.rule.args())
-			t.guests = placeGuests(lines, h.guests.args())
+			t.onLink = placeOnLinkRule(lines, h.onLink.args())
 			chains = append(chains, t)
 		}
 	}
-	h.guestsSeen = []guestPlacement{}
+	h.onLinkSeen = []onLinkPlacement{}
 	for _, c := range chains {
-		h.guestsSeen = append(h.guestsSeen, c.guests)
+		h.onLinkSeen = append(h.onLinkSeen, c.onLink)
 	}
 	return chains, nil
 }

@@ -19,14 +19,14 @@ type acceptRule struct {
 	// established limits the rule to established connections. The rule tests the state itself: a second bit in the
 	// mark would match the marks of other programs, such as Mullvad's 0x6d6f6c65.
 	established bool
-	// guests makes the rule match datapath.GuestTag instead of datapath.AcceptMark.
-	guests bool
+	// onLink makes the rule match datapath.OnLinkTag instead of datapath.AcceptMark.
+	onLink bool
 }
 
 // mark returns what the rule matches in a packet's mark.
 func (r acceptRule) mark() (value, mask uint32) {
-	if r.guests {
-		return datapath.GuestTag, datapath.TagMask
+	if r.onLink {
+		return datapath.OnLinkTag, datapath.TagMask
 	}
 	return datapath.AcceptMark, datapath.AcceptMark
 }

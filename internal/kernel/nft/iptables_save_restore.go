@@ -90,7 +90,7 @@ func (h *Hook) correctedChainsLocked(ctx context.Context) ([]forwardChain, error
 // convert gives the instance's rules of both families the form in which weft writes them.
 func (h *Hook) convert(ctx context.Context) (err error) {
 	for _, proto := range []iptables.Protocol{iptables.ProtocolIPv4, iptables.ProtocolIPv6} {
-		err = errors.Join(err, nftForwardOf(proto).convert(ctx, h.rule, h.established, h.guests))
+		err = errors.Join(err, nftForwardOf(proto).convert(ctx, h.rule, h.established, h.onLink))
 	}
 	return err
 }

@@ -200,8 +200,8 @@ func TestForwardRulesSurviveNftSaveAndRestore(t *testing.T) {
 			}
 			h := NewHook(quiet(), "weft")
 			wantHook(t, h, 0, true)
-			h.SetGuestRule(t.Context(), func() bool { return true })
-			want := append(slices.Clone(intactChain), "-A FORWARD "+strings.Join(h.guests.args(), " "))
+			h.SetOnLinkRule(t.Context(), func() bool { return true })
+			want := append(slices.Clone(intactChain), "-A FORWARD "+strings.Join(h.onLink.args(), " "))
 
 			reloadByNft(ns, dir)
 			if loaded := ns.Exec("nft", "list", "ruleset"); strings.Count(loaded, "meta mark & 0x10000000 == 0x10000000") != 4 {

@@ -36,8 +36,7 @@ func (f *Firewall) Renew(ctx context.Context, need []datapath.Element) error {
 // leaveToRenewLocked reports whether a change has to wait for Renew, and then notes it for the new tables. The first read
 // of the kernel already refreshes the links of host access, which tables of another version may lack.
 func (f *Firewall) leaveToRenewLocked(set datapath.Set, add, del []datapath.Element) bool {
-	ofHostAccess := set == ruleset.SetGuestLinks || set == ruleset.SetEngineBridges
-	if !ofHostAccess || !f.old || f.intact {
+	if set != ruleset.SetEngineBridges || !f.old || f.intact {
 		return false
 	}
 	for _, e := range del {

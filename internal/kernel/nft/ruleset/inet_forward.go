@@ -153,7 +153,7 @@ func guard() []Rule {
 	return []Rule{
 		// An instance of weft has accepted the packet.
 		in("guard", allowed(), verdict(expr.VerdictAccept)),
-		guestsPassGuard(),
+		onLinkDevicesPassGuard(),
 		// The host forwards this family for everyone.
 		in("guard", isNotIn("guard", nfproto), verdict(expr.VerdictAccept)),
 		in("guard", isIn("lifted", nfproto), verdict(expr.VerdictAccept)),

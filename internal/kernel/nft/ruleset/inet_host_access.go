@@ -6,14 +6,10 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// vpnKinds are the kinds of links on which the clients of a VPN arrive. A tap has the kind tun. PPP and plain IP tunnels
-// are missing, because they often lead to an internet provider.
-var vpnKinds = []string{"tun", "wireguard", "amneziawg", "ovpn", "ovpn-dco", "xfrm", "vti", "vti6"}
-
 // hostAccess returns the rules for packets that the host forwards to LAN containers through its sub-interface. Those
-// that get no mark are left to the host's firewall.
+// that get no mark, as from VPN clients and virtual machines, are left to the host's firewall and its policy.
 func hostAccess(ipsec bool) []Rule {
-	asGuest, accept := setTag(datapath.GuestTag), verdict(expr.VerdictAccept)
+	accept := verdict(expr.VerdictAccept)
 	rs := []Rule{
 		// Accept replies, ICMP errors, and the clients of published ports.
 		in("to_lan", isReply(), goTo("ok")),
@@ -27,26 +23,18 @@ func hostAccess(ipsec bool) []Rule {
 		// Accept containers on an existing bridge.
 		rs = append(rs, in("to_lan", isBridge(metaIIFKind), family(v6), isIn(suffix("attached", v6), iif, saddr(v6)), goTo("ok")))
 	}
-	// Virtual machines pass unless a rule of the host drops them.
-	rs = append(rs, in("to_lan", isBridge(metaIIFKind), isNotIn("uplinks", iif), asGuest, accept))
-	for _, kind := range vpnKinds {
-		// So do the clients of a VPN.
-		rs = append(rs, in("to_lan", isKind(metaIIFKind, kind), asGuest, accept))
-	}
-	// The plugin lists the guests' links of other kinds.
-	rs = append(rs, in("to_lan", isIn("guest_links", iif), asGuest, accept))
-	// Devices on the parent's link could send to the containers directly. They use the host if the subnets differ.
-	rs = append(rs, in("to_lan", isIn("lan_parents", iif, oif), asGuest, accept))
 	if ipsec {
-		// IPsec needs no link of its own.
-		rs = append(rs, in("to_lan", isByte(meta(metaSecpath, 1), 1), asGuest, accept))
+		// The clients of IPsec arrive on the parent too, but are not on its link.
+		rs = append(rs, in("to_lan", isByte(meta(metaSecpath, 1), 1), accept))
 	}
+	// Devices on the parent's link could send to the containers directly. They use the host if the subnets differ.
+	rs = append(rs, in("to_lan", isIn("lan_parents", iif, oif), setTag(datapath.OnLinkTag), accept))
 	// The tag has served the host's firewall.
-	return append(rs, in("leaving", hasTag(datapath.GuestTag), setTag(0)))
+	return append(rs, in("leaving", hasTag(datapath.OnLinkTag), setTag(0)))
 }
 
-// guestsPassGuard returns the rule that lets guests of LAN networks pass the forwarding guard, of any instance. It stands
-// in for the policy of FORWARD, which they pass too.
-func guestsPassGuard() Rule {
-	return in("guard", hasTag(datapath.GuestTag), verdict(expr.VerdictAccept))
+// onLinkDevicesPassGuard returns the rule that lets devices on a parent's link pass the forwarding guard, of any instance. It
+// stands in for the policy of FORWARD, which they pass too.
+func onLinkDevicesPassGuard() Rule {
+	return in("guard", hasTag(datapath.OnLinkTag), verdict(expr.VerdictAccept))
 }

@@ -22,8 +22,6 @@ const (
 	SetYielding datapath.Set = "yielding"
 	// SetEngineBridges (Link) has Docker's own bridges, if all their ports are veths.
 	SetEngineBridges datapath.Set = "engine_bridges"
-	// SetGuestLinks (Link) has further links of VPN clients and virtual machines, beside those that their kind reveals.
-	SetGuestLinks datapath.Set = "guest_links"
 	// SetEncrypting (Link) has the instance's WireGuard device and XFRM interface. No rule consults it. It keeps the
 	// rules of encryption in the kernel, because these links may outlive the last encrypted network.
 	SetEncrypting datapath.Set = "encrypting"
@@ -36,7 +34,7 @@ const (
 // Private reports whether only the firewall itself uses a set.
 func Private(set datapath.Set) bool {
 	return slices.Contains([]datapath.Set{SetGuard, SetLifted, SetUplinks, SetEngineBridges, SetEncrypting, SetExempt}, set) ||
-		set == SetMDNSFiltered || set == SetYielding || set == SetGuestLinks
+		set == SetMDNSFiltered || set == SetYielding
 }
 
 // field is one part of a set's key or data: a field of Element in a certain form.
@@ -100,7 +98,6 @@ func setDefs() []Set {
 		{Set: datapath.SetEncrypted, Key: []field{fieldPort}},
 		{Set: SetUplinks, Key: []field{fieldLink}},
 		{Set: SetEngineBridges, Key: []field{fieldLink}},
-		{Set: SetGuestLinks, Key: []field{fieldLink}},
 		{Set: SetMDNSFiltered, Key: []field{fieldLink}},
 		{Set: SetEncrypting, Key: []field{fieldLink}},
 		{Set: SetGuard, Key: []field{fieldFamily}},
@@ -209,7 +206,7 @@ func (d Set) perFamily() bool {
 	switch d.Set {
 	case datapath.SetBridges, datapath.SetPass, datapath.SetInternal, datapath.SetOwn, datapath.SetSwitched, datapath.SetResolver,
 		datapath.SetConfined, datapath.SetTunnels, datapath.SetEncrypted, SetUplinks, SetEncrypting, SetGuard, SetLifted, SetYielding,
-		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, SetGuestLinks, SetMDNSFiltered, datapath.SetPortsOnly,
+		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, SetMDNSFiltered, datapath.SetPortsOnly,
 		datapath.SetLANParents:
 		return false
 	case datapath.SetPoliced, datapath.SetNoGatewayDNS, datapath.SetHostFirewall, datapath.SetFrameTwins,

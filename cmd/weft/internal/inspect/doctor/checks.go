@@ -14,6 +14,7 @@ var checks = []func(Facts) []health.Finding{
 	checkUnread, checkPlugins, checkDriverRegistration, checkVersions, checkResources, checkStateFiles,
 	checkDamagedPlugins, checkDamagedForwardRules, checkSavedRulesets, checkUnfinishedMoves,
 	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkRuleEffects, checkUnreachedDrops,
+	checkDropsThatNameParent,
 	checkPoliciesByCommand, checkPolicyRules,
 	checkLoopbackPorts, checkForwarding, checkIPv6Guard, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
 	checkFailedStarts, checkCrashes, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,

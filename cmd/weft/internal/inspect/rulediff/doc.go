@@ -5,5 +5,5 @@
 // The samples are connections to published ports, and from containers to the outside. Further ones are derived from the
 // conditions of the rules that these meet. Where the results differ, it looks for the rule without which they are equal.
 //
-// Entry points: [Parse], [Firewall.Compare] and [Firewall.UnreachedDrops].
+// Entry points: [Parse], [Firewall.Compare], [Firewall.Admit] and [Firewall.UnreachedDrops].
 package rulediff

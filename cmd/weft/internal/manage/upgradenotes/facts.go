@@ -6,10 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/admin"
@@ -33,6 +37,10 @@ type Facts struct {
 	Status hoststatus.Host
 	// Policies has the policies in effect, which `weft policy set` may have changed. It is empty like Status.
 	Policies []matrix.Network
+	// Links lists the host's interfaces.
+	Links []hostinfo.Link
+	// Firewall returns the host's rules. It reads them at the first call.
+	Firewall func() *rulediff.Firewall
 }
 
 // Read collects the facts, except for the version numbers. After an error, the result has all that could be read.
@@ -42,7 +50,10 @@ func Read(ctx context.Context, client engine.Client, plugin *engine.Managed) (Fa
 	f.Settings = current
 	engineErr := f.readEngine(ctx, client, plugin.Name)
 	pluginErr := f.readPlugin(ctx, plugin)
-	return f, errors.Join(settingsErr, engineErr, pluginErr)
+	topology, linksErr := hostinfo.ReadTopology(ctx, "/sys")
+	f.Links = topology.Links
+	f.Firewall = sync.OnceValue(func() *rulediff.Firewall { return rulediff.Parse(hostrules.Read(ctx, true).Listings) })
+	return f, errors.Join(settingsErr, engineErr, pluginErr, linksErr)
 }
 
 func (f *Facts) readEngine(ctx context.Context, client engine.Client, pluginName string) error {

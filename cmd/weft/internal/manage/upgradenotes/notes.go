@@ -19,6 +19,7 @@ type check struct {
 
 var checks = []check{
 	{"1.3.0", mistakenGroups},
+	{"1.3.0", clientsOfLANContainers},
 }
 
 // Notes returns what the user must know before the upgrade.
