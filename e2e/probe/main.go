@@ -24,7 +24,7 @@ func main() {
 func run(args []string, out io.Writer) error {
 	if len(args) == 0 {
 		return errors.New("usage: probe init|boot-id|apart|serve|dial|stream|silence|flow|send|rounds|calls|carry|ping|beat|hear|shout|ask|knock|forge|" +
-			"sniff|advertise|facts|free|site|get|mdns|upnp|emit|overhear|graceful|requests|same-port|sweep")
+			"sniff|advertise|facts|free|site|get|mdns|upnp|emit|overhear|graceful|requests|same-port|sweep|scatter")
 	}
 	switch cmd, args := args[0], args[1:]; cmd {
 	case "init":
@@ -71,6 +71,8 @@ func run(args []string, out io.Writer) error {
 		return ask(args, out)
 	case "sweep":
 		return sweep(args, out)
+	case "scatter":
+		return scatter(args, out)
 	case "knock":
 		return knock(args, out)
 	case "forge":

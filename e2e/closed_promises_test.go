@@ -1,0 +1,56 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"flag"
+	"regexp"
+	"slices"
+	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/e2e/internal/promises"
+	"github.com/weftnet/weft/internal/testutil/releasetest"
+)
+
+var (
+	promisesCommit = flag.String("promises.commit", "", "let TestWhatIsClosedStaysClosed install this commit instead of build/plugin")
+	promisesOnly   = flag.String("promises.only", "", "a pattern for the networks of that test, such as overlay-deny")
+)
+
+// promisesBeforeLanding selects a network for each way of closing, and the overlays whose default matters.
+const promisesBeforeLanding = `^(bridge-(internal|egress-none|closed-but-lan|closed-later|deny-to-lan|deny-from-lan|only-internet|only-lan|` +
+	`nothing-leaves|sandbox|vpn-down)|overlay-(sealed|only-internet))$`
+
+// TestWhatIsClosedStaysClosed has a network for each option that closes something, in each mode, with the default
+// settings. It compares all paths with what the manual and `weft policy test` say.
+func TestWhatIsClosedStaysClosed(t *testing.T) {
+	t.Parallel()
+	onlyWithCurrentDrivers(t)
+	pattern := *promisesOnly
+	if pattern == "" && !harness.Nightly(t.Name()+": the other restrictions and modes") {
+		pattern = promisesBeforeLanding
+	}
+	selected := regexp.MustCompile(pattern)
+	cases := slices.DeleteFunc(promises.Cases(), func(c promises.Case) bool { return !selected.MatchString(c.Title()) })
+	bundle := ""
+	if *promisesCommit != "" {
+		bundle = releasetest.Bundle(t, *promisesCommit)
+	}
+	const networksPerHost = 16
+	for some := range slices.Chunk(cases, networksPerHost) {
+		t.Run("from "+some[0].Title(), func(t *testing.T) { checkPromises(t, promises.Build(t, some, bundle)) })
+	}
+}
+
+func checkPromises(t *testing.T, site *promises.Site) {
+	t.Helper()
+	t.Run("new", site.CheckWithPolicyTest)
+	site.DownAndUp(t)
+	t.Run("after down and up", site.Check)
+	t.Run("during reloads", func(t *testing.T) { site.CheckReloads(t, 3) })
+	t.Run("after reloads", site.Check)
+	site.AddSecondNetworks(t)
+	t.Run("with second networks", site.Check)
+	t.Run("with second networks, during reloads", func(t *testing.T) { site.CheckReloads(t, 2) })
+}
