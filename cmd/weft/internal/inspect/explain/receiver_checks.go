@@ -105,6 +105,9 @@ func (w *pathCheck) checkReturnRoute() {
 		return
 	}
 	r := w.To.View.Route
+	if r.Error != "" && w.passed(AtHost, false, "forwarded") && networkLettingNothingLeave(w.policies, w.To.Endpoints) != "" {
+		return // The host masquerades the sender.
+	}
 	if r.Error != "" {
 		w.block(w.To.Name, cause{NoWayBack, w.To.Name, fmt.Sprintf("%s has no route back to %s", w.To.Name, w.From.Addr), routeRemedy(w.To)})
 		return

@@ -20,6 +20,8 @@ type check struct {
 var checks = []check{
 	{"1.3.0", mistakenGroups},
 	{"1.3.0", clientsOfLANContainers},
+	{"1.3.0", closedOnLinkPrefixes},
+	{"1.3.0", networksLosingDNS},
 }
 
 // Notes returns what the user must know before the upgrade.
