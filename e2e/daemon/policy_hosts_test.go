@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net"
+	"net/http"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -273,5 +274,42 @@ func TestPolicySetOnOneHostAppliesOnAll(t *testing.T) {
 	awaitPolicy(t, all, "together again", "policy=closed\nallow * -> web tcp 80\n")
 	if n := cells(t, "together again", all[2], boxes); n != 24 {
 		t.Errorf("%d ways are open, want 12 of each family", n)
+	}
+}
+
+// TestPolicyAppliesToExposedAddressOfAnotherHost checks that a rule for host also closes the other hosts of an overlay.
+func TestPolicyAppliesToExposedAddressOfAnotherHost(t *testing.T) {
+	t.Parallel()
+	all, _ := policyHosts(t, 2)
+	for _, h := range all {
+		if status, answer := h.create(`,"egress":"none","deny":"* -> host tcp 5432"`); status != http.StatusOK {
+			t.Fatal(answer)
+		}
+	}
+	exposed := netip.MustParseAddr("10.44.2.200")
+	request := map[string]any{"Network": all[1].id, "Addrs": []netip.Prefix{netip.PrefixFrom(exposed, 16)}}
+	if err := admin.Post(t.Context(), all[1].AdminSocket(), admin.PathExpose, request, new(struct{})); err != nil {
+		t.Fatal(err)
+	}
+	all[1].ns.Do(func() {
+		for _, port := range []string{":80", ":5432"} {
+			l, err := net.Listen("tcp", port)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = l.Close() })
+		}
+	})
+	web := all[0].run("web", "", 1)
+	waittest.Until(t, "web reaches the other host's open port", func() bool { return web.dials(exposed, 80, time.Second) })
+
+	// Dropped replies would make the connection fail too, so the test counts the requests at the other host.
+	all[1].ns.Exec("nft", "table inet count { counter requests {}; "+
+		"chain in { type filter hook input priority -10; tcp dport 5432 counter name requests; }; }")
+	if web.dials(exposed, 5432, time.Second) {
+		t.Error("web reaches the denied port")
+	}
+	if counted := all[1].ns.Exec("nft", "list counter inet count requests"); !strings.Contains(counted, "packets 0 ") {
+		t.Errorf("requests to the denied port arrive: %s", counted)
 	}
 }

@@ -147,7 +147,7 @@ func antiSpoofing() []Rule {
 		in("frames", ip4, isIn(nets+"4", saddr(false), iif), goTo("content4")),
 		in("frames", ip6, isIn(nets+"6", saddr(true), iif), goTo("content6")),
 		// The source has the container's interface identifier with any prefix, as in SLAAC.
-		in("frames", ip6, isDerived(saddr(true)), goTo("content6")),
+		in("frames", ip6, isDerived(iif, saddr(true)), goTo("content6")),
 		in("frames", ip4, is(saddr(false), make([]byte, 4)), goTo("content4")), // the container has no address yet
 		in("frames", ip6, is(saddr(true), make([]byte, 16)), goTo("unspecified6")),
 		// Any other source address is forged.
@@ -206,7 +206,7 @@ func antiSpoofing() []Rule {
 		in("advertisement6", dropFor(ReasonNeighbor)),
 		in("claimed6", ip6, isIn(sources+"6", iif, saddr(true)), accept),
 		in("claimed6", ip6, isIn(nets+"6", saddr(true), iif), accept),
-		in("claimed6", ip6, isDerived(saddr(true)), accept),
+		in("claimed6", ip6, isDerived(iif, saddr(true)), accept),
 		in("claimed6", dropFor(ReasonNeighbor)),
 
 		// A device without an address solicits routers, reports its multicast groups, and probes its future address.
@@ -217,7 +217,7 @@ func antiSpoofing() []Rule {
 		in("solicitation6", dropFor(ReasonNeighbor)),
 		in("wanted6", ip6, isIn(sources+"6", iif, saddr(true)), setSource6(unspecifiedAddr), accept),
 		in("wanted6", ip6, isIn(nets+"6", saddr(true), iif), setSource6(unspecifiedAddr), accept),
-		in("wanted6", ip6, isDerived(saddr(true)), setSource6(unspecifiedAddr), accept),
+		in("wanted6", ip6, isDerived(iif, saddr(true)), setSource6(unspecifiedAddr), accept),
 		in("wanted6", dropFor(ReasonNeighbor)),
 	}
 	for _, r := range Reasons {
@@ -247,7 +247,7 @@ func targetLookups(chain string, messageType byte) []Rule {
 	return []Rule{
 		in(chain, message, isIn(string(datapath.SetSources)+"6", iif, ndTarget), accept),
 		in(chain, message, isIn(string(datapath.SetSourceNets)+"6", ndTarget, iif), accept),
-		in(chain, message, isDerived(ndTarget), accept),
+		in(chain, message, isDerived(iif, ndTarget), accept),
 		in(chain, dropFor(ReasonNeighbor)),
 	}
 }
@@ -275,9 +275,9 @@ func count(r Reason) []expr.Any {
 
 // isDerived matches if the bridge port may use an IPv6 address with any prefix, that is, if the set of sources has
 // the address's interface identifier without a prefix.
-func isDerived(addr source) []expr.Any {
-	id := firstRegister + iif.regs
-	return append(concat(iif, addr),
+func isDerived(link, addr source) []expr.Any {
+	id := firstRegister + link.regs
+	return append(concat(link, addr),
 		&expr.Bitwise{SourceRegister: id, DestRegister: id, Len: 16, Mask: append(make([]byte, 8), slices.Repeat([]byte{0xff}, 8)...), Xor: make([]byte, 16)},
 		&expr.Lookup{SourceRegister: firstRegister, SetName: string(datapath.SetSources) + "6"})
 }

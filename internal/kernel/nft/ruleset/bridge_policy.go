@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
 	"golang.org/x/sys/unix"
 
@@ -65,10 +66,15 @@ func policyFrameChains(t *nftables.Table) []*nftables.Chain {
 	cs := []*nftables.Chain{
 		// Chain switched applies policies to frames between two ports of a bridge.
 		base("switched", nftables.ChainHookForward),
-		// Chain local_in finds frames from a container's link-local address to the host.
+		// Chain local_in finds frames from a container's link-local or SLAAC address to the host.
 		base("local_in", nftables.ChainHookInput),
-		// Chain local_out finds frames from the host to a container's link-local address.
+		// Chain local_out finds frames from the host to a container's link-local or SLAAC address.
 		base("local_out", nftables.ChainHookOutput),
+		// Chain after_local_in removes the mark of an accepted frame, because the host may route it to another network.
+		{
+			Name: "after_local_in", Table: t, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput,
+			Priority: nftables.ChainPriorityRef(prio + 1), Policy: &accept,
+		},
 	}
 	for _, name := range []string{
 		// Chain link_local lets only neighbor discovery and multicast listener messages pass.
@@ -141,6 +147,7 @@ func policyFrames() []Rule {
 	ports := string(datapath.SetFramePort)
 	remote, lanZone, lanDefault := string(datapath.SetFrameRemote), string(datapath.SetFrameZone), string(datapath.SetFrameZoneDefault)
 	lanSpare := lanZone + spareSuffix
+	isHost := is(peerClass, datapath.ClassHost.Bytes())
 	rs := []Rule{
 		in("switched", priorityFrom(ports, oif), goTo("to_container")),
 		in("switched", priorityFrom(ports, iif), goTo("to_station")),
@@ -171,6 +178,9 @@ func policyFrames() []Rule {
 		// A device in no listed zone has the default class.
 		in("to_station", ip4, priorityFrom(lanDefault+"4", iif), goTo("frame_out_of")),
 		in("to_station", ip6, priorityFrom(lanDefault+"6", iif), goTo("frame_out_of")),
+		// The address of `weft expose` on another host counts as this host. No policy is applied to it there.
+		in("to_station", ip4, priorityFrom(remote+"4", oif, daddr(false)), isHost, goTo("frame_out_of")),
+		in("to_station", ip6, priorityFrom(remote+"6", oif, daddr(true)), isHost, goTo("frame_out_of")),
 		in("to_station", goTo("frame_allowed")),
 
 		// The table inet weft applies the policy between containers and this host. It knows containers by address, but
@@ -180,6 +190,7 @@ func policyFrames() []Rule {
 		in("link_local", isICMP(unix.IPPROTO_ICMPV6, 130, 143), verdict(expr.VerdictAccept)),
 		in("link_local", drop()),
 	}
+	rs = append(rs, slaacAndHost()...)
 	tcp := isByte(l4proto, unix.IPPROTO_TCP)
 	for _, direction := range []struct{ chain, request, maybe, reply string }{
 		{"frame_into", "frame_asked", "answer_into", "frame_answered"},
@@ -227,6 +238,19 @@ func policyFrames() []Rule {
 	return append(slices.Concat(toOverlapFlows(), rs, alwaysPass(), recordFlows(plainFlows), recordFlows(overlapFlows)),
 		in("frame_passes", setPriority(framePassed)),
 		in("frame_passes", verdict(expr.VerdictAccept)))
+}
+
+// slaacAndHost returns the rules between this host and the addresses that containers on an existing bridge derive from
+// the router's advertisements. The table inet weft does not know these addresses, and would take them for devices of the LAN.
+func slaacAndHost() []Rule {
+	ports, assigned := string(datapath.SetFramePort), suffix(string(datapath.SetBindings), true)
+	etherDestination, host := payload(expr.PayloadBaseLLHeader, 0, 6), setClass(datapath.ClassHost)
+	from, to := saddr(true), daddr(true)
+	return []Rule{
+		in("local_in", ip6, isDerived(iif, from), isNotIn(assigned, iif, etherSource, from), priorityFrom(ports, iif), host, goTo("frame_out_of")),
+		in("local_out", ip6, isDerived(oif, to), isNotIn(assigned, oif, etherDestination, to), priorityFrom(ports, oif), host, goTo("frame_into")),
+		in("after_local_in", is(peerClass, binaryutil.NativeEndian.PutUint32(framePassed)), priorityFrom(ports, iif), setPriority(0)),
+	}
 }
 
 // alwaysPass returns the rules for traffic that every network needs: ICMP errors, neighbor discovery, and later
@@ -337,8 +361,9 @@ func recordFlows(t flowTable) []Rule {
 		in(t.chain("frame_allowed"), udp, goTo(t.chain("frame_new"))),
 		in(t.chain("frame_allowed"), tcp, isSYN, goTo(t.chain("frame_new"))),
 		in(t.chain("frame_allowed"), pass),
-		// If the bridge port exceeds its rate of new flows, the frame passes without being recorded.
-		in(t.chain("frame_new"), tooMany, pass),
+		// If the bridge port exceeds its rate of new flows, the frame passes without being recorded. The host's own
+		// frames have no port, and nft could not load a saved set with an empty name.
+		in(t.chain("frame_new"), isNot(meta(expr.MetaKeyIIF, 1), make([]byte, 4)), tooMany, pass),
 		// Record the flow.
 		in(t.chain("frame_new"), udp, ip4, noteUDP(false, t.key(false)), pass),
 		in(t.chain("frame_new"), udp, ip6, noteUDP(true, t.key(true)), pass),

@@ -22,6 +22,7 @@ var checks = []check{
 	{"1.3.0", clientsOfLANContainers},
 	{"1.3.0", closedOnLinkPrefixes},
 	{"1.3.0", networksLosingDNS},
+	{"1.3.0", closedHostAddresses},
 }
 
 // Notes returns what the user must know before the upgrade.
