@@ -12,4 +12,5 @@ func TestStoredRecordsStayCompatible(t *testing.T) {
 	compattest.Stored(t, "join", joinRecord{})
 	compattest.Stored(t, "parts", []cluster.Report{})
 	compattest.Stored(t, "services", map[string]Task{})
+	compattest.Stored(t, "vpn", vpnPaths{})
 }

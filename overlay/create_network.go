@@ -26,11 +26,15 @@ func (c *Cluster) Admit(ctx context.Context, n *record.Network) error {
 			return err
 		}
 	}
-	u, err := c.currentUnderlay(ctx)
+	up, all, _, err := c.underlays(ctx)
 	if err != nil {
 		return fmt.Errorf("mode overlay: find the underlay: %w", err)
 	}
-	n.Underlay, n.Port, n.VNI = u.Addr, cmp.Or(n.Options.Port, uint16(Port)), n.Options.VNI
+	u := up[0]
+	if err := c.learnVPNPaths(ctx, u, all); err != nil {
+		return fmt.Errorf("mode overlay: %w", err)
+	}
+	n.Underlay, n.Port, n.VNI = c.plainTunnelAddr(u.Addr), cmp.Or(n.Options.Port, uint16(Port)), n.Options.VNI
 	if err := c.checkPort(*n); err != nil {
 		return err
 	}

@@ -105,6 +105,9 @@ func (c *Cluster) Leave(ctx context.Context) (unconfirmed []string, err error) {
 	if err := c.c.Kept.Delete(uncanceled, joinKey); err != nil && !errors.Is(err, store.ErrNotFound) {
 		return nil, fmt.Errorf("delete the keys: %w", err)
 	}
+	if err := c.forgetVPNPaths(uncanceled); err != nil {
+		return nil, err
+	}
 	c.mu.Lock()
 	c.join = JoinConfig{}
 	c.mu.Unlock()

@@ -127,7 +127,7 @@ const maxTokenPeers = 4
 // Token returns the join token for the setting JOIN of another host. If this host has no cluster key yet, Token
 // generates one. The token names this host, and others that are reachable now. port is the gossip port.
 func (c *Cluster) Token(ctx context.Context, port uint16) (string, error) {
-	list, addrs, _, err := c.underlays(ctx)
+	list, all, _, err := c.underlays(ctx)
 	if err != nil {
 		return "", fmt.Errorf("find the underlay: %w", err)
 	}
@@ -152,7 +152,7 @@ func (c *Cluster) Token(ctx context.Context, port uint16) (string, error) {
 		live = m.LivePeers()
 	}
 	var peers []string
-	for _, a := range append([]netip.Addr{list[0].Addr}, addrs...) { // the joining host may reach only one of this host's addresses
+	for _, a := range append([]netip.Addr{list[0].Addr}, addrsOf(all)...) { // the joining host may reach only one of this host's addresses
 		if p := netip.AddrPortFrom(a, port).String(); !slices.Contains(peers, p) {
 			peers = append(peers, p)
 		}

@@ -60,7 +60,8 @@ func (c *Cluster) follow(ctx context.Context, f follower) error {
 			}
 			start := time.Now()
 			policyErr := c.followPolicy(ctx, f, vni)
-			if err := cmp.Or(f.Follow(ctx, vni), policyErr); err != nil && ctx.Err() == nil {
+			vpnErr := c.learnNewMembers(ctx, vni)
+			if err := cmp.Or(f.Follow(ctx, vni), policyErr, vpnErr); err != nil && ctx.Err() == nil {
 				if c.logLimit.Allows(c.c.Log) {
 					c.c.Log.WithError(err).Warnf("follow other hosts: incomplete; retrying in %v", followRetryDelay)
 				}

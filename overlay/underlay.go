@@ -39,16 +39,28 @@ func (c *Cluster) currentUnderlay(ctx context.Context) (datapath.Underlay, error
 	return list[0], nil
 }
 
-// underlays returns the configured underlays that are up, in order of preference; this host's addresses on all existing
-// underlays; and an error for each underlay that is down or missing. If no underlay is configured, it uses the swarm's
-// data address, or else the route to the peers.
-func (c *Cluster) underlays(ctx context.Context) (list []datapath.Underlay, addrs []netip.Addr, downUnderlays []error, err error) {
-	want := c.c.Underlay
+// namedUnderlay returns the setting UNDERLAY, else the swarm's data address, else "".
+func (c *Cluster) namedUnderlay() string {
 	c.mu.Lock()
-	if want == "" && c.self.IsValid() {
-		want = c.self.String()
+	defer c.mu.Unlock()
+	if c.c.Underlay == "" && c.self.IsValid() {
+		return c.self.String()
 	}
-	c.mu.Unlock()
+	return c.c.Underlay
+}
+
+// addrsOf returns this host's addresses on some underlays.
+func addrsOf(list []datapath.Underlay) (addrs []netip.Addr) {
+	for _, u := range list {
+		addrs = append(addrs, u.Addr)
+	}
+	return addrs
+}
+
+// underlays returns the configured underlays that are up, in order of preference; all that exist; and an error for each
+// underlay that is down or missing. If no underlay is named, it uses the route to the peers.
+func (c *Cluster) underlays(ctx context.Context) (list, there []datapath.Underlay, downUnderlays []error, err error) {
+	want := c.namedUnderlay()
 	names := strings.Split(want, ",")
 	if len(names) == 1 {
 		var peers []netip.Addr
@@ -56,9 +68,9 @@ func (c *Cluster) underlays(ctx context.Context) (list []datapath.Underlay, addr
 			peers = c.peerAddrs(ctx)
 		}
 		u, err := c.c.Network.Underlay(ctx, want, peers...)
-		return []datapath.Underlay{u}, []netip.Addr{u.Addr}, nil, err
+		return []datapath.Underlay{u}, []datapath.Underlay{u}, nil, err
 	}
-	var dead, there []datapath.Underlay
+	var dead []datapath.Underlay
 	up := map[string]datapath.Underlay{}
 	for _, name := range names {
 		u, err := c.c.Network.Underlay(ctx, name)
@@ -72,7 +84,7 @@ func (c *Cluster) underlays(ctx context.Context) (list []datapath.Underlay, addr
 			up[name] = u
 		}
 		if err == nil {
-			there, addrs = append(there, u), append(addrs, u.Addr)
+			there = append(there, u)
 		}
 	}
 	steady := c.steady(up, time.Now())
@@ -94,7 +106,7 @@ func (c *Cluster) underlays(ctx context.Context) (list []datapath.Underlay, addr
 			list[0].MTU, list[0].Link = u.MTU, u.Link
 		}
 	}
-	return list, addrs, downUnderlays, nil
+	return list, there, downUnderlays, nil
 }
 
 // steady returns the names of the underlays that have been up for steadyTime, or since the start. If there is no such
@@ -186,13 +198,15 @@ func (c *Cluster) watchUnderlay(ctx context.Context, f follower) error {
 // nothing is left to do.
 func (c *Cluster) checkUnderlay(ctx context.Context, f follower) bool {
 	c.mu.Lock()
-	before, underlayWanted := c.underlay, len(c.networks) > 0 || c.c.Ready(c.join)
+	before, plainBefore := c.underlay, c.plainAddr
+	underlayWanted := len(c.networks) > 0 || c.c.Ready(c.join)
 	c.mu.Unlock()
 	if !underlayWanted { // most hosts are in no cluster, and some have no default route
 		c.setUnderlayWarning("")
+		c.setVPNWarning("")
 		return true
 	}
-	list, addrs, downUnderlays, err := c.underlays(ctx)
+	list, all, downUnderlays, err := c.underlays(ctx)
 	if err != nil {
 		if ctx.Err() == nil && c.setUnderlayWarning(err.Error()) {
 			c.c.Log.WithError(err).Warn("overlay networks: find the underlay")
@@ -203,7 +217,7 @@ func (c *Cluster) checkUnderlay(ctx context.Context, f follower) bool {
 	c.setUnderlayWarning("")
 	c.setDownUnderlays(downUnderlays)
 	c.fitUnderlay(ctx, f, u, time.Now())
-	c.table.SetAddrs(addrs)
+	c.table.SetAddrs(addrsOf(all))
 	c.mu.Lock()
 	others := !slices.Equal(list, c.upUnderlays)
 	c.activeUnderlay, c.upUnderlays = u, list
@@ -221,10 +235,18 @@ func (c *Cluster) checkUnderlay(ctx context.Context, f follower) bool {
 	if others {
 		supervise.Wake(c.pathsChanged) // the paths depend on the underlays
 	}
-	if u.Addr == before {
-		return true
+	vpnErr := c.learnVPNPaths(ctx, u, all)
+	if vpnErr != nil && ctx.Err() == nil && c.logLimit.Allows(c.c.Log) {
+		c.c.Log.WithError(vpnErr).Warn("overlay networks: keep unencrypted networks inside their VPN")
 	}
-	if before.IsValid() {
+	blocked := c.describeBlockedRoute(u)
+	c.setVPNWarning(blocked)
+	settled := vpnErr == nil && blocked == "" // Nothing reports that a route has returned.
+	plain := c.plainTunnelAddr(u.Addr)
+	if u.Addr == before && plain == plainBefore {
+		return settled
+	}
+	if before.IsValid() && u.Addr != before {
 		c.c.Log.Warnf("overlay networks: the underlay moved from %s to %s", before, u.Addr)
 	}
 	if err := f.MoveUnderlay(ctx, func(n record.Network) netip.Addr { return c.tunnelAddr(n, u.Addr) }); err != nil {
@@ -232,10 +254,10 @@ func (c *Cluster) checkUnderlay(ctx context.Context, f follower) bool {
 		return false
 	}
 	c.mu.Lock()
-	c.underlay = u.Addr
+	c.underlay, c.plainAddr = u.Addr, plain
 	c.mu.Unlock()
 	supervise.Wake(c.wake)
-	return true
+	return settled
 }
 
 // setDownUnderlays records which configured underlays are down or missing while another underlay is in use.

@@ -47,7 +47,7 @@ func newKey(n int) []byte {
 func (c *Cluster) tunnelAddr(n record.Network, underlay netip.Addr) netip.Addr {
 	switch n.Options.Encrypted {
 	case "":
-		return underlay
+		return c.plainTunnelAddr(underlay)
 	case record.EncryptIPsec:
 		return c.ipsec.Public().Addr()
 	default:

@@ -55,8 +55,11 @@ func policyHosts(t *testing.T, count int) (all []*policyHost, lan *netnstest.NS)
 
 func (h *policyHost) start() {
 	h.t.Helper()
-	h.Plugin = servetest.StartIn(h.t, h.ns, h.dir, "PEERS=192.0.2.1,192.0.2.2", "UNDERLAY=lan0")
+	h.Plugin = servetest.StartIn(h.t, h.ns, h.dir, testToken("192.0.2.1,192.0.2.2"), "UNDERLAY=lan0")
 }
+
+// testToken returns the setting JOIN with some peers. Unlike SECRET, it needs no slow derivation of a key.
+func testToken(peers string) string { return "JOIN=" + strings.Repeat("5a", 32) + "@" + peers }
 
 // create creates the cluster's network with the given options, in addition to the common ones.
 func (h *policyHost) create(options string) (status int, answer map[string]any) {

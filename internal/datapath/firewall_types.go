@@ -57,6 +57,9 @@ const (
 	SetMembers   Set = "members"   // Net is another host that shares a network, and Port the UDP port of its tunnels; their packets are not tracked
 	SetEncrypted Set = "encrypted" // Port is the UDP port of encrypted tunnels; it is open only through weft's WireGuard device or XFRM interface
 
+	SetVPNMembers Set = "vpn_members" // Net and Port are as in SetMembers; tunnel packets to them leave only by a link in SetVPNLinks
+	SetVPNLinks   Set = "vpn_links"   // Link belongs to a VPN between hosts, or is an underlay beside one
+
 	// SetRelay (Net host, Port, To, ToPort) maps a sending host and a UDP port of this host to the destination to which
 	// this host relays the encrypted packets.
 	SetRelay Set = "relay"

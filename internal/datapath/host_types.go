@@ -50,6 +50,12 @@ type Underlay struct {
 	Dead bool         // the link has no carrier; set only if the user named the underlay
 }
 
+// MemberRoute is the route that tunnel packets to another host take.
+type MemberRoute struct {
+	Links   []string // the links of its next hops; none if there is no route
+	Default bool     // whether it is a default route, or a VPN's replacement for one
+}
+
 // Sub is a macvlan or ipvlan interface in any namespace. A container can change every property of its own interface
 // except the kind, even the link group.
 type Sub struct {

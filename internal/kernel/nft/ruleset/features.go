@@ -26,6 +26,7 @@ const (
 	featureMultihomed
 	featureRouted
 	featureOverlay
+	featureOverlayVPN
 	featureEncryption
 	featureRelay
 	featurePublishAll
@@ -68,6 +69,7 @@ var featureTable = [featureCount]struct {
 	{featureMultihomed, "multihomed", []datapath.Set{datapath.SetOtherSubnets}},
 	{featureRouted, "routed", []datapath.Set{datapath.SetRoutedNets, datapath.SetRoutedSubnets, datapath.SetRoutedMember}},
 	{featureOverlay, "overlay", []datapath.Set{datapath.SetTunnels, datapath.SetMembers}},
+	{featureOverlayVPN, "overlay_vpn", []datapath.Set{datapath.SetVPNMembers, datapath.SetVPNLinks}},
 	{featureEncryption, "encryption", []datapath.Set{datapath.SetEncrypted, SetEncrypting}},
 	{featureRelay, "relay", []datapath.Set{datapath.SetRelay, datapath.SetRelayed, datapath.SetRelayAs, datapath.SetDirect, datapath.SetDirectPort}},
 	{featurePublishAll, "publish_all", []datapath.Set{datapath.SetRemotePorts, datapath.SetHairpinAs}},

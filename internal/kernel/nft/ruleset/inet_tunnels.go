@@ -51,6 +51,22 @@ func fromMembers() []Rule {
 	return rs
 }
 
+// insideVPN returns the rules that confine the tunnels of plain networks to the VPN that leads to a member. Without its
+// link or its route, they would take the default route. A VPN with IPsec passes them through the hook a second time: see
+// encrypted.
+func insideVPN(ipsec bool) (rs []Rule) {
+	var unwrapped []expr.Any
+	if ipsec {
+		unwrapped = isIPsec(false)
+	}
+	for _, v6 := range families {
+		toMember := slices.Concat(isByte(l4proto, unix.IPPROTO_UDP), family(v6), isIn(suffix("vpn_members", v6), daddr(v6), dport))
+		// A plain network's tunnel to a member behind a VPN leaves only by that VPN.
+		rs = append(rs, in("leaving", toMember, isNotIn("vpn_links", oif), unwrapped, counter(), drop()))
+	}
+	return rs
+}
+
 // encrypted returns the rules that confine the tunnels of encrypted networks to weft's WireGuard devices and XFRM
 // interfaces, and keep all other traffic off these: other hosts must not bypass this host's firewall through them. The
 // rules hold whatever happens to the device, its routes or the plugin. They are in the kernel as long as the instance

@@ -96,6 +96,7 @@ func setDefs() []Set {
 		{Set: datapath.SetHostFirewall, Key: []field{fieldLink}},
 		{Set: datapath.SetTunnels, Key: []field{fieldPort}},
 		{Set: datapath.SetEncrypted, Key: []field{fieldPort}},
+		{Set: datapath.SetVPNLinks, Key: []field{fieldLink}},
 		{Set: SetUplinks, Key: []field{fieldLink}},
 		{Set: SetEngineBridges, Key: []field{fieldLink}},
 		{Set: SetMDNSFiltered, Key: []field{fieldLink}},
@@ -125,6 +126,7 @@ func setDefs() []Set {
 			Set{Set: datapath.SetAttached, v6: v6, Key: []field{fieldLink, fieldHost}},
 			Set{Set: datapath.SetPortsOnlyEndpoints, v6: v6, Key: []field{fieldHost}},
 			Set{Set: datapath.SetMembers, v6: v6, Key: []field{fieldHost, fieldPort}},
+			Set{Set: datapath.SetVPNMembers, v6: v6, Key: []field{fieldHost, fieldPort}},
 			Set{Set: datapath.SetRelay, v6: v6, Key: []field{fieldHost, fieldPort}, data: []field{fieldTo, fieldToPort}},
 			Set{Set: datapath.SetRelayed, v6: v6, Key: []field{fieldHost, fieldTo, fieldPort}},
 			Set{Set: datapath.SetRelayAs, v6: v6, Key: []field{fieldHost}, data: []field{fieldTo}},
@@ -205,6 +207,7 @@ func (d Set) Name() string {
 func (d Set) perFamily() bool {
 	switch d.Set {
 	case datapath.SetBridges, datapath.SetPass, datapath.SetInternal, datapath.SetOwn, datapath.SetSwitched, datapath.SetResolver,
+		datapath.SetVPNLinks,
 		datapath.SetConfined, datapath.SetTunnels, datapath.SetEncrypted, SetUplinks, SetEncrypting, SetGuard, SetLifted, SetYielding,
 		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, SetMDNSFiltered, datapath.SetPortsOnly,
 		datapath.SetLANParents:

@@ -44,6 +44,7 @@ func New(name string, support Support) (*Tables, error) {
 	rs.addSets(t, setDefs())
 	rs.Rules = slices.Concat(
 		onlyWith(featureEncryption, encrypted(support.IPsec)),
+		insideVPN(support.IPsec),
 		onlyWith(featureRelay, relays(support.Writes)),
 		gatewayDNS(support.Writes),
 		loopbackGuard(), prerouting(),
