@@ -56,6 +56,7 @@ type Driver struct {
 	started            time.Time
 	bootID             string
 	engineRunning      func() bool
+	checkNewOverlay    func() error
 	names              func(ctx context.Context, network string) ([]listing.Container, error)
 	removeSubInterface func(ctx context.Context, parent string, a netip.Addr) error
 

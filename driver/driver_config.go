@@ -117,6 +117,8 @@ type Config struct {
 	// HostName selects this host's value in per-host options, such as parent=host1:eth0,host2:ens3.
 	HostName string
 	Cluster  cluster // Cluster is nil if no mode spans hosts.
+	// CheckNewOverlay returns why this host takes no new network that spans hosts. It may be nil.
+	CheckNewOverlay func() error
 	// RoutedGroups is nil if the groups of routed networks hold on this host only.
 	RoutedGroups routedGroups
 	// Swarm is nil if networks are local to this host (scope local).
@@ -244,7 +246,7 @@ func New(c Config) (*Driver, error) {
 		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1),
 		lentPortsDue: make(chan struct{}, 1), reprobeDue: make(chan struct{}, 1),
 		hookDue: c.HookDue, hostFirewall: c.HostFirewall, dnsDefaultRoute: c.DNSDefaultRoute, routed: c.RoutedGroups,
-		bootID: c.BootID, engineRunning: c.EngineRunning,
+		bootID: c.BootID, engineRunning: c.EngineRunning, checkNewOverlay: c.CheckNewOverlay,
 	}
 	if d.pacedLAN == nil {
 		d.pacedLAN = plainLAN{c.Host}

@@ -126,6 +126,11 @@ func (d *Driver) admitNetwork(ctx context.Context, n *record.Network, lan gatewa
 	if !d.traits(*n).Spans {
 		return nil
 	}
+	if d.checkNewOverlay != nil && d.isNewNetwork(req) {
+		if err := d.checkNewOverlay(); err != nil {
+			return err
+		}
+	}
 	return d.admit(ctx, n)
 }
 

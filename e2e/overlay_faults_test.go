@@ -362,7 +362,9 @@ func TestOverlaySecretEncryptsGossipAndExcludesHosts(t *testing.T) {
 	harness.OnlyNightly(t, "three engines; before landing, see TestGossipWithKeyEncryptsAllMessages")
 	all := harness.NewMembers(t, 3)
 	one, two, three := all[0], all[1], all[2]
-	all.Join(t, "SECRET=", "GRACE=20s")
+	all.Join(t, "GRACE=20s")
+	all.Network(t, "seen") // Without a password, a new cluster would refuse it.
+	set(t, all, "SECRET=", "SECRET=", "SECRET=")
 	for _, e := range all {
 		e.AwaitPeerState(t, all[(slices.Index(all, e)+1)%3].Name, "reachable")
 	}
@@ -375,6 +377,7 @@ func TestOverlaySecretEncryptsGossipAndExcludesHosts(t *testing.T) {
 	t.Run("hidden", func(t *testing.T) {
 		set(t, all, "SECRET="+harness.Secret, "SECRET="+harness.Secret, "SECRET=wrong")
 		one.AwaitPeerState(t, "host2", "reachable")
+		all.Network(t, "seen")
 		if missing := listenOnHosts(t, all); len(missing) < 8 {
 			t.Errorf("with SECRET, a capture shows all but %q", missing)
 		}
@@ -446,8 +449,8 @@ func TestOverlaySecretEncryptsGossipAndExcludesHosts(t *testing.T) {
 	})
 }
 
-// listenOnHosts captures the gossip while a network and a container are created. It returns the names and
-// addresses from the messages that the capture does not show.
+// listenOnHosts captures the gossip while containers start on the network "seen", which it removes. It returns the
+// names and addresses from the messages that the capture does not show.
 func listenOnHosts(t *testing.T, all harness.Members) (missing []string) {
 	t.Helper()
 	wire := all[0].LAN.Wire
@@ -472,7 +475,6 @@ func listenOnHosts(t *testing.T, all harness.Members) (missing []string) {
 		}
 		return nil
 	})
-	all.Network(t, "seen")
 	var marks []string
 	for _, e := range all[:2] {
 		e.Run(t, "seen", "--network", "seen")
@@ -482,6 +484,7 @@ func listenOnHosts(t *testing.T, all harness.Members) (missing []string) {
 	}
 	awaitMutualEntries(t, harness.Members{all[0], all[1]}, "seen")
 	removeAll(t, all)
+	waittest.Until(t, "the capture has many messages", func() bool { return size() >= 4096 })
 	if err := c.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
@@ -489,9 +492,6 @@ func listenOnHosts(t *testing.T, all harness.Members) (missing []string) {
 	b, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
-	}
-	if len(b) < 4096 {
-		t.Fatalf("a capture of %d bytes: %s", len(b), stderr.String())
 	}
 	for _, m := range marks {
 		if !captureShows(b, m) {

@@ -22,7 +22,7 @@ func TestCommandsFollowNamesOfOtherHosts(t *testing.T) {
 	client := all[0].LAN.Host(t, "host3", []string{harness.UnderlayAddr(3) + "/24"}, config, func(*harness.Engine) {})
 	all = append(all, client)
 	for i, e := range all {
-		settings := []string{"PEERS=" + harness.UnderlayAddr((i+1)%len(all)+1), "UNDERLAY=lan0"}
+		settings := []string{"PEERS=" + harness.UnderlayAddr((i+1)%len(all)+1), "SECRET=" + harness.Secret, "UNDERLAY=lan0"}
 		if harness.Suite.Version.Major < 29 {
 			settings = append(settings, "engine.source="+e.Socket())
 		}

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
@@ -158,6 +159,20 @@ var swarmNodeCases = []remedyCase{
 		check: serviceAnswers, undo: removeService,
 	},
 	{
+		finding: "key-exposed",
+		fault:   createEncryptedNetworkOfEarlierRelease,
+		says:    []string{"on all nodes"},
+		types:   []string{"weft set SECRET="}, fills: []string{"PASSWORD", harness.Secret},
+		undo: inOrder(removeGreen, shell("weft set SECRET= --plugin weft-swarm")),
+	},
+	{
+		finding: "password-missing",
+		fault:   shell("docker plugin disable -f weft && docker plugin set weft PEERS=" + harness.UnderlayAddr(1) + " SECRET= && docker plugin enable weft"),
+		says:    []string{"on all hosts"},
+		types:   []string{"weft set SECRET="}, fills: []string{"PASSWORD", harness.Secret},
+		undo: shell("weft set PEERS= --plugin weft"),
+	},
+	{
 		finding: "spare-keys", when: "beside another plugin",
 		fault: shell("echo 'a new password' | weft secret add --instance weft"),
 		says:  []string{"revoke all other passwords and tokens"},
@@ -179,6 +194,13 @@ func swarmNodeSite(t *testing.T) site {
 }
 
 const createSwarmNetwork = "docker network create -d weft-swarm:latest --attachable green"
+
+// createEncryptedNetworkOfEarlierRelease creates a network with the option that a leader without SECRET has given it.
+func createEncryptedNetworkOfEarlierRelease(u *siteUser) {
+	u.runs("docker network create -d weft-swarm:latest -o encrypted=ipsec -o weft.join=" + strings.Repeat("5a", 32) + "@ green")
+}
+
+func removeGreen(u *siteUser) { removeSoon(u.t, u.e, "green") }
 
 func startServiceWithAddress(u *siteUser) {
 	u.runs(createSwarmNetwork)

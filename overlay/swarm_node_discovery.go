@@ -51,12 +51,18 @@ func (c *Cluster) storeRecord(ctx context.Context, key, value string) error {
 	return c.c.Kept.Set(ctx, key, []byte(value))
 }
 
-// mergeJoinOption adds the keys and peers of a join option.
+// mergeJoinOption adds the keys and peers of a join option. A host with SECRET ignores the keys: a network from before
+// that setting keeps its option, which is no secret.
 func (c *Cluster) mergeJoinOption(ctx context.Context, text string) error {
 	j, err := ParseJoinConfig(text)
 	if err != nil {
 		return err
 	}
+	c.mu.Lock()
+	if c.configured.HasKey() {
+		j.Keys = nil
+	}
+	c.mu.Unlock()
 	return c.mergeJoin(ctx, j)
 }
 

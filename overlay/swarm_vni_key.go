@@ -2,20 +2,27 @@ package overlay
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
 )
 
+var errEncryptionNeedsSecret = errors.New("option encrypted: needs SECRET, or `docker network inspect` would show the cluster's key; " +
+	"choose one password, and on all nodes run `weft set SECRET=PASSWORD`")
+
 // Allocate assigns a swarm network its VNI on the leader, and returns the join option for the nodes. Without a SECRET,
 // the leader generates a key and distributes it in that option, as swarm does for its own overlay. Whoever can read
-// the network's options can read the key.
+// the network's options can read the key, so a new network is encrypted only with a SECRET.
 //
 // Upstream: Docker 29.6.0: daemon/libnetwork/drivers/remote/driver.go, DiscoverNew.
 func (c *Cluster) Allocate(ctx context.Context, n record.Network) (vni uint32, join string, err error) {
 	if err := checkDNS(n); err != nil {
 		return 0, "", err
+	}
+	if n.Options.Join == "" && c.Encryption(n) != "" && c.sharesKeyByOption() {
+		return 0, "", errEncryptionNeedsSecret
 	}
 	c.vnis.Confirm(n.ID)
 	if n.Options.Join != "" { // the option comes from an earlier response of this leader or a previous one
@@ -56,6 +63,13 @@ func (c *Cluster) Allocate(ctx context.Context, n record.Network) (vni uint32, j
 		return vni, JoinConfig{Peers: c.join.Peers}.String(), nil
 	}
 	return vni, c.join.String(), nil
+}
+
+// sharesKeyByOption reports whether the key of the gossip is in the options of the swarm's networks.
+func (c *Cluster) sharesKeyByOption() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.c.Swarm && !c.configured.HasKey() && c.transportUsesKey()
 }
 
 // Encryption returns the encryption of a swarm network. The leader's ENCRYPT applies to all nodes.

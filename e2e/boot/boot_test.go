@@ -144,7 +144,7 @@ func (s *site) growToFiveNetworksAndTenContainers() {
 	for n := len(s.servers); n < 10; n++ {
 		s.publish(fmt.Sprintf("app%d", n), fmt.Sprint(9000+n), "--network "+networks[n%len(networks)])
 	}
-	s.host.run("weft set PEERS=192.168.1.11") // That host is off.
+	s.host.run("weft set PEERS=192.168.1.11 SECRET=password") // That host is off.
 }
 
 func (s *site) createNetwork(arguments string) {

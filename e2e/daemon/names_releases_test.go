@@ -20,7 +20,7 @@ const releaseWithSocketNames = releasetest.SecondStable
 func TestNamesWithoutSocketResolveBesideEarlierRelease(t *testing.T) {
 	t.Parallel()
 	before, now := releasetest.Build(t, releaseWithSocketNames), shippedProgram(t)
-	x := newTwoReleases(t, before, func(*netnstest.NS) []string { return []string{"PEERS=192.0.2.1,192.0.2.2"} })
+	x := newTwoReleases(t, before, func(*netnstest.NS) []string { return []string{"PEERS=192.0.2.1,192.0.2.2", "SECRET=old"} })
 	earlier, current := x.hosts[0], x.hosts[1]
 	if err := os.Remove(filepath.Join(current.dir, "engine.sock")); err != nil {
 		t.Fatal(err)

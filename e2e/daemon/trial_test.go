@@ -30,7 +30,8 @@ func TestSelfTestReportsLossAndCleansUp(t *testing.T) {
 		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add h%[1]d type veth peer name p%[1]d; ip link set h%[1]d master br0 up", n))
 		h.ns.Take(fmt.Sprintf("p%d", n), "eth0", netip.MustParsePrefix(fmt.Sprintf("192.0.2.%d/24", n)))
 		dir := t.TempDir()
-		cmd := servetest.ServeCommand(dir, "--peers", "192.0.2.1,192.0.2.2", "--underlay", "eth0")
+		cmd := servetest.ServeCommand(dir, "--underlay", "eth0")
+		cmd.Env = servetest.Env(testToken("192.0.2.1,192.0.2.2"))
 		h.ns.Do(func() { h.Plugin = servetest.StartCommand(t, dir, cmd) })
 		h.Must(t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":"10.77.0.0/16","SubPool":"10.77.%d.0/24"}`, n))
 		h.Must(t, "IpamDriver.RequestPool", fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":"fd00:77::/64","SubPool":"fd00:77::%d:0/112","V6":true}`, n))
@@ -95,6 +96,7 @@ func (h *clusterHost) survives(t *testing.T) {
 	args := h.Args
 	h.Kill()
 	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Env = h.Env
 	h.ns.Do(func() { h.Plugin = servetest.StartCommand(t, h.StateDir, cmd) })
 	// This call returns once the restarted plugin serves.
 	h.Must(t, "NetworkDriver.EndpointOperInfo", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q}`, secretNet, made.Endpoint))

@@ -172,6 +172,18 @@ func SavedPeers(ctx context.Context, s peerStore) (names []string, err error) {
 	return names, nil
 }
 
+// MetPeerWithoutKey reports whether a store has the record of a host with which this one gossiped without a password.
+func MetPeerWithoutKey(ctx context.Context, s peerStore) (bool, error) {
+	records, err := s.List(ctx, peerPrefix)
+	if err != nil {
+		return false, fmt.Errorf("list peers: %w", err)
+	}
+	return slices.ContainsFunc(records, func(r store.Record) bool {
+		var k pastPeer
+		return json.Unmarshal(r.Value, &k) == nil && k.Key == ""
+	}), nil
+}
+
 // DeletePeers deletes all records of other hosts. No transport may run on the store.
 func DeletePeers(ctx context.Context, s peerStore) error {
 	for _, prefix := range []string{seedPrefix, peerPrefix} {

@@ -45,6 +45,8 @@ type components struct {
 	rareSubnets atomic.Bool // rareSubnets is true if the state has rareSubnetsKey.
 
 	endpointsLost bool // endpointsLost is true if this boot's records of endpoints were lost: see recordBoot.
+	// newOpenCluster is set if this host is new in a cluster without a password.
+	newOpenCluster bool
 }
 
 // recoverComponents opens the stores and restores the state from them and the kernel. For yieldLock, see lockInstance.
@@ -102,6 +104,9 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 	name, err := os.Hostname()
 	if err != nil {
 		return p, fmt.Errorf("read the host's name: %w", err)
+	}
+	if p.newOpenCluster, err = isNewOpenCluster(ctx, s, p.weft); err != nil {
+		return p, err
 	}
 	if p.cluster, err = newCluster(ctx, s, p, id, name, log); err != nil {
 		return p, err

@@ -29,7 +29,7 @@ func (p *components) driverConfig(s Settings, hostName, boot string, recordsLost
 		Host: p.kernel, Links: p.kernel.Links, HostName: hostName, Cluster: p.cluster, RoutedGroups: p.cluster, Log: log,
 		HookDue: p.kernel.HookDue(), HostFirewall: s.hostFirewall == "true", RemoveSubInterface: p.kernel.RemoveSubInterface,
 		BootID: boot, EngineRunning: engineRunning, DNSDefaultRoute: s.dnsDefaultRoute == "true",
-		PacedLAN:  p.kernel,
+		PacedLAN: p.kernel, CheckNewOverlay: p.checkNewOverlay,
 		IPAM:      p.ipamCalls(),
 		Discovery: p.discovery, OnLinkPrefixes: p.kernel.OnLinkPrefixes,
 		Backends: map[string]mode.Backend{

@@ -23,7 +23,7 @@ var checks = []func(Facts) []health.Finding{
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkUnknownContainers,
 	checkEgressGateways, checkDNSForwarding, checkTenantEgress, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
-	checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers, checkDisplacedContainers,
+	checkPassword, checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers, checkDisplacedContainers,
 	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads, checkMACFilters, checkNewRouters,
 	checkNetworkManagers, checkForeignAddresses, checkRemovedNetworks,
 	checkDisabledSwarmPlugin, checkSwarmSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,

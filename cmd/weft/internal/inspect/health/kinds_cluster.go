@@ -27,6 +27,8 @@ const (
 	PortClosed         Code = "port-closed"
 	PathNarrow         Code = "path-narrow"
 	SpareKeys          Code = "spare-keys"
+	PasswordMissing    Code = "password-missing"
+	KeyExposed         Code = "key-exposed"
 	ClockFree          Code = "clock-free"
 )
 
@@ -165,6 +167,16 @@ var clusterKinds = map[Code]Kind{
 		Severity: Warning, Title: "this host accepts more than one password of the cluster",
 		Follows: "whoever has an old password or token can still join",
 		Do:      "once all hosts send with the new password (docs/clusters.md), revoke all other passwords and tokens on each: weft secret prune",
+	},
+	PasswordMissing: {
+		Severity: Error, Title: "the cluster has no password",
+		Follows: "any machine that reaches this host can join, and reach the containers of its overlay networks",
+		Do:      "choose one password, and within ten minutes run this on all hosts: weft set SECRET=PASSWORD",
+	},
+	KeyExposed: {
+		Severity: Error, Title: "the options of the swarm's networks show the cluster's key",
+		Follows: "whoever may inspect a network, as through a read-only socket proxy, can join, and read and send in encrypted networks",
+		Do:      "choose one password, and within ten minutes run this on all nodes: weft set SECRET=PASSWORD --plugin weft-swarm",
 	},
 	ClockFree: {
 		Severity: Note, Title: "this host's clock is not synchronized",

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/optionspec"
 	spelling "github.com/weftnet/weft/internal/plugin"
@@ -42,8 +43,8 @@ func (h Host) Check(plugin *engine.Managed, given Values) (Values, error) {
 	if err := h.checkEngineSource(merged[EngineSource], changes[EngineSource] != ""); err != nil {
 		return nil, err
 	}
-	_, toleratedBefore := problems(plugin, current)
-	wrong, tolerated := problems(plugin, merged)
+	_, toleratedBefore := parse(plugin, current).Problems()
+	wrong, tolerated := parse(plugin, merged).Problems()
 	for _, problem := range tolerated {
 		if !slices.Contains(toleratedBefore, problem) {
 			wrong = append(wrong, problem)
@@ -51,6 +52,10 @@ func (h Host) Check(plugin *engine.Managed, given Values) (Values, error) {
 	}
 	if len(wrong) > 0 {
 		return nil, inputErrorf("%s (nothing is changed; KEY= removes a setting)", strings.Join(wrong, "; "))
+	}
+	if parse(plugin, merged).LacksPassword() && !parse(plugin, current).LacksPassword() {
+		return nil, inputErrorf("%s; choose one password for all hosts, and add it, as in `%s SECRET=PASSWORD`",
+			daemon.OpenClusterRisk, steps.Line("weft", "set", "PEERS="+merged["PEERS"]))
 	}
 	return changes, nil
 }
@@ -119,8 +124,8 @@ func (h Host) checkEngineSource(path string, isNew bool) error {
 	return nil
 }
 
-// problems returns what the daemon's parser finds wrong with the values.
-func problems(plugin *engine.Managed, values Values) (fatal, tolerated []string) {
+// parse returns the values as the daemon reads them.
+func parse(plugin *engine.Managed, values Values) daemon.Settings {
 	env := func(name string) string {
 		if path := strings.TrimSpace(values[name]); isFile(name) && path != "" {
 			return pathOnHost(plugin, path)
@@ -128,7 +133,7 @@ func problems(plugin *engine.Managed, values Values) (fatal, tolerated []string)
 		return withoutCredentials(name, values[name])
 	}
 	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
-	return daemon.NewSettings(daemon.Process{Env: env}, flags).Problems()
+	return *daemon.NewSettings(daemon.Process{Env: env}, flags)
 }
 
 func isFile(name string) bool {

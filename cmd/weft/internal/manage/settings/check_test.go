@@ -54,6 +54,9 @@ func TestCheckReturnsWhatDiffers(t *testing.T) {
 		{"GRACE=1m", "GRACE=1m log-level=debug engine.source=", "LOG_LEVEL=debug"},
 		{"LOG_FORMAT=json SCOPE=wrong", "LOG_FORMAT= SCOPE=", "LOG_FORMAT=plain SCOPE="},
 		{"GRACE=wrong", "SECRET=a=b@c", "SECRET=a=b@c"},
+		{"SECRET=a", "PEERS=b", "PEERS=b"},
+		{"SCOPE=global", "PEERS=b", "PEERS=b"},
+		{"PEERS=a", "PEERS=a,b GRACE=1m", "GRACE=1m PEERS=a,b"}, // This cluster runs without a password already.
 	} {
 		changes, err := check(t, c.has, c.args)
 		if got := strings.Join(changes.Args(), " "); err != nil || got != c.want {
@@ -81,6 +84,8 @@ func TestCheckRefusesWithoutShowingSecrets(t *testing.T) {
 		{"", "engine.source=yes", "not an absolute path"},
 		{"", "engine.source=/", "not a socket"},
 		{"", "engine.source=/dev/null/none", "not found"},
+		{"", "PEERS=a", "`weft set PEERS=a SECRET=PASSWORD`"},
+		{"PEERS=a SECRET=hunter2", "SECRET=", "PEERS needs SECRET"},
 		{"PEERS=a", "STORE=etcd://a", "both set"},
 		{"PEERS=hunter2@a", "GRACE=1m", "not a host"},
 	} {

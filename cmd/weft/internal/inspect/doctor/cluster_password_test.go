@@ -1,0 +1,36 @@
+package doctor
+
+import (
+	"testing"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+func TestClusterWithoutPasswordIsAnError(t *testing.T) {
+	type values = map[string]string
+	for _, c := range []struct {
+		settings, options values
+		want              health.Code
+	}{
+		{values{"PEERS": "host2"}, nil, health.PasswordMissing},
+		{values{"PEERS": "host2", "SECRET": "***"}, nil, ""},
+		{values{}, nil, ""},
+		{values{"SCOPE": "global"}, values{"weft.join": "aa@192.0.2.1", "encrypted": "ipsec"}, health.KeyExposed},
+		{values{"SCOPE": "global", "SECRET": "***"}, values{"weft.join": "aa@192.0.2.1", "encrypted": "ipsec"}, ""},
+		{values{"SCOPE": "global", "PEERS": "host2"}, values{"weft.join": "aa@192.0.2.1", "encrypted": "false"}, ""},
+		{values{"SCOPE": "global"}, values{"encrypted": "true"}, ""}, // a network of Docker's own driver
+	} {
+		n := engine.Network{Name: "green"}
+		n.Options = c.options
+		f := Facts{Plugins: []Plugin{{Host: hoststatus.Empty(), Settings: c.settings}}, Engine: &engine.Engine{Networks: []engine.Network{n}}}
+		var got health.Code
+		for _, finding := range f.run(checkPassword) {
+			got += finding.Code
+		}
+		if got != c.want {
+			t.Errorf("%v with %v: got %q, want %q", c.settings, c.options, got, c.want)
+		}
+	}
+}
