@@ -41,6 +41,8 @@ type Facts struct {
 	Links []hostinfo.Link
 	// Firewall returns the host's rules. It reads them at the first call.
 	Firewall func() *rulediff.Firewall
+	// VPNBypasses has the hosts that plain overlay networks reach past their VPN. It is empty like Status.
+	VPNBypasses []VPNBypass
 }
 
 // Read collects the facts, except for the version numbers. After an error, the result has all that could be read.
@@ -53,7 +55,8 @@ func Read(ctx context.Context, client engine.Client, plugin *engine.Managed) (Fa
 	topology, linksErr := hostinfo.ReadTopology(ctx, "/sys")
 	f.Links = topology.Links
 	f.Firewall = sync.OnceValue(func() *rulediff.Firewall { return rulediff.Parse(hostrules.Read(ctx, true).Listings) })
-	return f, errors.Join(settingsErr, engineErr, pluginErr, linksErr)
+	routesErr := f.readVPNBypasses(ctx)
+	return f, errors.Join(settingsErr, engineErr, pluginErr, linksErr, routesErr)
 }
 
 func (f *Facts) readEngine(ctx context.Context, client engine.Client, pluginName string) error {

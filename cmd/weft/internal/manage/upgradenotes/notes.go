@@ -23,6 +23,9 @@ var checks = []check{
 	{"1.3.0", closedOnLinkPrefixes},
 	{"1.3.0", networksLosingDNS},
 	{"1.3.0", closedHostAddresses},
+	{"1.3.0", tunnelsPastVPN},
+	{"1.3.0", clusterWithoutPassword},
+	{"1.3.0", swarmEncryptionWithoutPassword},
 }
 
 // Notes returns what the user must know before the upgrade.
