@@ -119,6 +119,8 @@ func awaitOriginalWithoutDuplicate(u *siteUser) {
 	})
 }
 
+var choosePassword = []string{"PASSWORD", "'" + harness.Secret + "'"}
+
 const socketRisk = "whoever controls the plugin then controls the host"
 
 var swarmNodeCases = []remedyCase{
@@ -162,14 +164,15 @@ var swarmNodeCases = []remedyCase{
 		finding: "key-exposed",
 		fault:   createEncryptedNetworkOfEarlierRelease,
 		says:    []string{"on all nodes"},
-		types:   []string{"weft set SECRET="}, fills: []string{"PASSWORD", harness.Secret},
+		types:   []string{"weft set SECRET="}, fills: choosePassword,
 		undo: inOrder(removeGreen, shell("weft set SECRET= --plugin weft-swarm")),
 	},
 	{
 		finding: "password-missing",
+		setUp:   wantRefusalOfPeersWithoutSecret,
 		fault:   shell("docker plugin disable -f weft && docker plugin set weft PEERS=" + harness.UnderlayAddr(1) + " SECRET= && docker plugin enable weft"),
 		says:    []string{"on all hosts"},
-		types:   []string{"weft set SECRET="}, fills: []string{"PASSWORD", harness.Secret},
+		types:   []string{"weft set SECRET="}, fills: choosePassword,
 		undo: shell("weft set PEERS= --plugin weft"),
 	},
 	{
@@ -198,6 +201,12 @@ const createSwarmNetwork = "docker network create -d weft-swarm:latest --attacha
 // createEncryptedNetworkOfEarlierRelease creates a network with the option that a leader without SECRET has given it.
 func createEncryptedNetworkOfEarlierRelease(u *siteUser) {
 	u.runs("docker network create -d weft-swarm:latest -o encrypted=ipsec -o weft.join=" + strings.Repeat("5a", 32) + "@ green")
+}
+
+func wantRefusalOfPeersWithoutSecret(u *siteUser) {
+	if out, err := u.tries("weft set PEERS=192.0.2.2 SECRET= --plugin weft"); err == nil || !strings.Contains(out, "PEERS needs SECRET") {
+		u.t.Errorf("weft set with PEERS alone: %v\n%s", err, out)
+	}
 }
 
 func removeGreen(u *siteUser) { removeSoon(u.t, u.e, "green") }

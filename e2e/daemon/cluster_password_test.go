@@ -36,3 +36,29 @@ func TestNewClusterWithoutPasswordGetsNoOverlay(t *testing.T) {
 		t.Errorf("with a password: status %d, %v", status, answer)
 	}
 }
+
+// The hosts take the password one after the other, and cannot exchange messages in between.
+func TestOverlayWithoutPasswordRestartsAndGetsOne(t *testing.T) {
+	t.Parallel()
+	all, _ := policyHosts(t, 2)
+	var boxes []policyBox
+	for _, h := range all {
+		if status, answer := h.create(""); status != 200 {
+			t.Fatal(answer)
+		}
+		boxes = append(boxes, h.run("box", "", h.n))
+	}
+	awaitSpread(t, boxes)
+	for _, setting := range []string{"PEERS=192.0.2.1,192.0.2.2", testToken("192.0.2.1,192.0.2.2")} {
+		for _, h := range all {
+			h.Stop(t)
+			h.Plugin = servetest.StartIn(t, h.ns, h.dir, setting, "UNDERLAY=lan0")
+			h.AwaitServing(t)
+			if !boxes[0].dials(boxes[1].addrs[0], 80, waittest.Timeout) {
+				t.Fatalf("the containers are cut off after host %d has started with %.5s", h.n, setting)
+			}
+		}
+		boxes = append(boxes, all[1].run("new", "", len(boxes)+1))
+		awaitSpread(t, boxes)
+	}
+}
