@@ -51,6 +51,7 @@ type Driver struct {
 	log                logrus.FieldLogger
 	recordsLost        bool
 	hostFirewall       bool
+	hostBinding        netip.Addr
 	dnsDefaultRoute    bool
 	now                func() time.Time
 	started            time.Time

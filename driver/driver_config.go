@@ -150,6 +150,8 @@ type Config struct {
 	HookDue <-chan struct{}
 	// HostFirewall is the default of the option host_firewall for new networks.
 	HostFirewall bool
+	// HostBinding is the default of the option host_binding_ipv4 for new networks. It may be zero.
+	HostBinding netip.Addr
 	// DNSDefaultRoute gives containers with --dns a default route on networks with egress_allow or an egress gateway.
 	DNSDefaultRoute bool
 	Log             logrus.FieldLogger
@@ -245,7 +247,7 @@ func New(c Config) (*Driver, error) {
 		announcements: make(chan announcement, maxAnnouncements), deletions: make(chan deletion, maxDeletions),
 		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1),
 		lentPortsDue: make(chan struct{}, 1), reprobeDue: make(chan struct{}, 1),
-		hookDue: c.HookDue, hostFirewall: c.HostFirewall, dnsDefaultRoute: c.DNSDefaultRoute, routed: c.RoutedGroups,
+		hookDue: c.HookDue, hostFirewall: c.HostFirewall, hostBinding: c.HostBinding, dnsDefaultRoute: c.DNSDefaultRoute, routed: c.RoutedGroups,
 		bootID: c.BootID, engineRunning: c.EngineRunning, checkNewOverlay: c.CheckNewOverlay,
 	}
 	if d.pacedLAN == nil {

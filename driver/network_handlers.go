@@ -98,6 +98,7 @@ func (d *Driver) defineNetwork(ctx context.Context, req wire.CreateNetworkReques
 	if n.Options.HostFirewall, err = d.resolveHostFirewall(ctx, n, req.Options); err != nil {
 		return n, err
 	}
+	n.Options.HostBinding = d.resolveHostBinding(n)
 	if n.Options.Parent, err = d.parentAsStored(ctx, n, req); err != nil {
 		return n, err
 	}

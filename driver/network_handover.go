@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/handover"
+	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/servicetypes"
 )
 
@@ -88,6 +89,9 @@ func (d *Driver) chosenOptions(rec record.Network, followsRouter *bool) map[stri
 	options := map[string]string{}
 	if rec.Options.HostFirewall || d.addsHostFirewall(rec, nil) {
 		options[record.OptionHostFirewall] = strconv.FormatBool(rec.Options.HostFirewall)
+	}
+	if binding := d.successorHostBinding(rec); binding.IsValid() {
+		options[plugin.OptionHostBinding] = binding.String()
 	}
 	t := d.traits(rec)
 	if t.Spans {

@@ -61,7 +61,8 @@ func TestEngineSettingsAreFollowedOrReported(t *testing.T) {
 	t.Log("a first installation takes the pools")
 	h.says(t, install+" --dry-run POOLS=", "!10.201.")
 	h.says(t, install+" --dry-run SCOPE=global", "!10.201.")
-	h.says(t, install, "default-address-pools: "+pools, "!do not come from", "!not known for certain")
+	h.says(t, install+" --dry-run HOST_BINDING=", "!HOST_BINDING=127.0.0.1")
+	h.says(t, install, "default-address-pools: "+pools, "HOST_BINDING=127.0.0.1", "!HOST_FIREWALL", "!do not come from", "!not known for certain")
 
 	t.Log("a new network takes the defaults of bridges, and shares the pools with Docker's")
 	h.says(t, "network create shop --compose", binding+`: "127.0.0.1"`)
@@ -81,14 +82,23 @@ func TestEngineSettingsAreFollowedOrReported(t *testing.T) {
 	h.Sees(t, h.Machine, "127.0.0.1:5432", "db")
 	wantClosed(harness.Host4 + ":5432")
 
+	t.Log("a network of docker network create or Compose takes the binding too")
+	h.WeftNetwork(t, "project")
+	h.Run(t, "cache", "--network", "project", "-p", "6379:80")
+	h.Sees(t, h.Machine, "127.0.0.1:6379", "cache")
+	wantClosed(harness.Host4 + ":6379")
+	wantClosed("[" + harness.Host6 + "]:6379")
+	h.Must(t, "rm", "-f", "cache")
+
 	t.Log("doctor names the differences")
+	h.says(t, "set HOST_BINDING=")
 	h.WeftNetwork(t, "plain")
 	h.says(t, "status networks --json", `"mtu": 1400`, `!"mtu": 1500`)
 	h.Run(t, "web", "--network", "plain", "-p", "8080:80", "--restart", "always")
 	h.Sees(t, laptop, "["+harness.Host6+"]:8080", "web")
 	laptop.Net(t, "ip", "route", "add", "10.201.0.0/16", "via", harness.Host4)
 	wantClosed(h.Address(t, "web", "plain") + ":80")
-	h.says(t, "doctor", "WARNING: network plain: weft is more open", "!network shop: weft",
+	h.says(t, "doctor", "WARNING: network plain: weft is more open", "!network shop: weft", "!WARNING: network project",
 		"WARNING: userland-proxy=false", "NOTE: allow-direct-routing", "NOTE: bridge-accept-fwmark")
 	h.Must(t, "rm", "-f", "db")
 
@@ -115,4 +125,21 @@ func TestEngineSettingsAreFollowedOrReported(t *testing.T) {
 	h.Must(t, "plugin", "disable", "-f", harness.PluginName)
 	h.Must(t, "plugin", "rm", "-f", harness.PluginName)
 	h.says(t, install, "do: type weft set "+pools)
+}
+
+// Without iptables, Docker serves its ports by a proxy, so the host's firewall decides about them.
+func TestFirstInstallLeavesPortsToFirewallIfEngineDisablesIptables(t *testing.T) {
+	t.Parallel()
+	h := configuredHost{newInstallHost(t, map[string]any{"iptables": false, "ip6tables": false})}
+	h.Net(t, "nft", `table inet filter { chain forward { type filter hook forward priority 0; policy drop; meta mark and 0x10000000 != 0 accept; }; }`)
+	h.says(t, "install --bin-dir "+h.Home(), "HOST_FIREWALL=true")
+	h.WeftNetwork(t, "shop")
+	h.Run(t, "web", "--network", "shop", "-p", "8080:80")
+	h.Sees(t, h.Machine, "127.0.0.1:8080", "web")
+	out, _ := harness.Output(h.LAN.Client.InNet(harness.Suite.Probe, "dial", "-timeout", "1s", "tcp", harness.Host4+":8080")) // The output has the error.
+	if !strings.Contains(out, `"err"`) {
+		t.Errorf("the LAN reaches the port without a rule: %s", out)
+	}
+	h.Net(t, "nft", `insert rule inet filter forward oifname "wfb*" tcp dport 80 accept`)
+	h.Sees(t, h.LAN.Client, harness.Host4+":8080", "web")
 }

@@ -35,8 +35,9 @@ Damaged files of the plugin are replaced. If the power fails before the command 
 
 It refuses to replace a plugin that has a higher version number. To go back, use weft upgrade.
 
-A first installation takes POOLS from Docker's default-address-pools, unless you give POOLS or
---swarm.
+A first installation takes three settings from Docker, unless you give them: POOLS from
+default-address-pools, HOST_BINDING from the host_binding_ipv4 in default-network-opts, and
+HOST_FIREWALL=true from "iptables": false. With --swarm, it takes only the last.
 
 With --swarm, the plugin is weft-swarm, with SCOPE=global. It can run beside the ordinary one. The
 command asks whether it may have Docker's socket. Without a terminal, only --docker-socket grants it.

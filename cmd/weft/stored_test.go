@@ -430,7 +430,10 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 	if reboot || was.Instance == "global" { // Only Docker knows which container belongs to a service.
 		left = append(left, "Status.Networks.Services", "Status.Networks.Ports")
 	}
+	// Releases up to 1.3.0 do not report a network's default binding.
+	hadBinding := slices.ContainsFunc(was.Networks, func(n status.Network) bool { return n.Options[status.HostBinding] != "" })
 	return []cmp.Option{
+		cmpopts.IgnoreMapEntries(func(key, _ string) bool { return key == status.HostBinding && !hadBinding }),
 		cmp.Comparer(func(a, b netip.Addr) bool { return a == b }),
 		cmp.Comparer(func(a, b netip.Prefix) bool { return a == b }),
 		cmp.Comparer(func(a, b netip.AddrPort) bool { return a == b }),

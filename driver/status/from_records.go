@@ -15,6 +15,9 @@ import (
 	"github.com/weftnet/weft/internal/remedy"
 )
 
+// HostBinding is the key of the default host address of published ports in [Network.Options].
+const HostBinding = "host_binding_ipv4"
+
 // OfNetwork returns the status of a network without endpoints. link is its bridge or parent.
 func OfNetwork(n record.Network, t mode.Traits, link string) Network {
 	s := Network{
@@ -76,6 +79,9 @@ func notable(n record.Network) map[string]string {
 	}
 	if o.HostFirewall {
 		m[record.OptionHostFirewall] = "true"
+	}
+	if o.HostBinding.IsValid() && !o.HostBinding.IsUnspecified() {
+		m[HostBinding] = o.HostBinding.String()
 	}
 	if o.Reply == record.ReplyBridges {
 		m[record.OptionMasqueradeBridges] = "true"

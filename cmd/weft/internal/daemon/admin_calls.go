@@ -197,7 +197,7 @@ func (d *daemon) explicitSettings(context.Context, []byte) (any, error) {
 	list := map[string]string{
 		"LOG_LEVEL": s.logLevel, "LOG_FORMAT": s.logFormat, "POOLS": s.pools, "SCOPE": s.scope, "INSTANCE": s.instance, "PEERS": s.peers,
 		"UNDERLAY": s.underlay, "ENCRYPT": s.encrypt, "GRACE": s.grace, "GOSSIP_PORT": s.gossipPort,
-		"HISTORY": s.history, "FORWARD_GUARD": s.guard, "HOST_FIREWALL": s.hostFirewall, "METRICS": s.metrics,
+		"HISTORY": s.history, "FORWARD_GUARD": s.guard, "HOST_FIREWALL": s.hostFirewall, "HOST_BINDING": s.hostBinding, "METRICS": s.metrics,
 		"DNS_DEFAULT_ROUTE": s.dnsDefaultRoute, "STORE": s.store.Endpoints, "STORE_CA": s.store.CA, "state": s.state, "socket": s.socket,
 	}
 	secrets := map[string]string{

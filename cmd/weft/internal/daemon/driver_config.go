@@ -37,6 +37,7 @@ func (p *components) driverConfig(s Settings, hostName, boot string, recordsLost
 			record.ModeOverlay: overlay.Backend{}, record.ModeRouted: mode.Routed{},
 		},
 	}
+	c.HostBinding, _ = s.defaultBinding() // The plugin does not start with an invalid value.
 	if s.scope == scopeGlobal {
 		c.Swarm = p.cluster
 	}

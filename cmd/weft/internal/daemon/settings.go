@@ -26,7 +26,7 @@ import (
 type Settings struct {
 	logLevel, logFormat, pools, scope, instance                string
 	peers, secret, underlay, grace, gossipPort, history, guard string
-	encrypt, join, hostFirewall, dnsDefaultRoute               string
+	encrypt, join, hostFirewall, hostBinding, dnsDefaultRoute  string
 	store                                                      store.EtcdConfig // store is unused unless its Endpoints are set.
 	state, socket, metrics                                     string
 	// root is the file system root below which the default paths are: see Process.Root.
@@ -127,6 +127,8 @@ func (s Settings) fatalProblems() []string {
 	if _, ok := input.Bool(s.hostFirewall); s.hostFirewall != "" && !ok {
 		note("HOST_FIREWALL", s.hostFirewall, errors.New("choose true or false"))
 	}
+	_, err = s.defaultBinding()
+	note("HOST_BINDING", s.hostBinding, err)
 	_, err = s.port()
 	note("GOSSIP_PORT", s.gossipPort, err)
 	if i := strings.LastIndex(s.store.Endpoints, "@"); i >= 0 { // The credentials are cut off, because every user can read the error.
@@ -138,6 +140,18 @@ func (s Settings) fatalProblems() []string {
 		note("PEERS", s.peers, errors.New("PEERS and STORE are both set; remove one of them"))
 	}
 	return bad
+}
+
+// defaultBinding returns the default host address of published ports. The zero value stands for all addresses.
+func (s Settings) defaultBinding() (netip.Addr, error) {
+	if s.hostBinding == "" || s.hostBinding == "0.0.0.0" {
+		return netip.Addr{}, nil
+	}
+	addr, err := netip.ParseAddr(s.hostBinding)
+	if err != nil || !addr.Is4() {
+		return netip.Addr{}, errors.New("write an IPv4 address of this host, such as 127.0.0.1")
+	}
+	return addr, nil
 }
 
 // poolRanges returns the ranges for automatic subnets. With an error it returns nil, which stands for the defaults.

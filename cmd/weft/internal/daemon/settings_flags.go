@@ -27,6 +27,8 @@ func NewSettings(p Process, fs *pflag.FlagSet) *Settings {
 		"off: if weft turns IP forwarding on, the host forwards all traffic, not only that of containers (FORWARD_GUARD; default on)")
 	fs.StringVar(&s.hostFirewall, "host-firewall", p.Env("HOST_FIREWALL"),
 		"true: on new networks without -o host_firewall=, the host's firewall decides about connections from outside (HOST_FIREWALL; default false)")
+	fs.StringVar(&s.hostBinding, "host-binding", p.Env("HOST_BINDING"),
+		"IPv4 address on which new bridge networks publish ports, unless -p or the network names another (HOST_BINDING; default: all)")
 	fs.StringVar(&s.dnsDefaultRoute, "dns-default-route", p.Env("DNS_DEFAULT_ROUTE"),
 		"true: containers with --dns get a default route on networks with egress_allow or an egress gateway (DNS_DEFAULT_ROUTE; default false)")
 	fs.StringVar(&s.store.Endpoints, "store", p.Env("STORE"),

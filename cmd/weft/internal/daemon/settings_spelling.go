@@ -13,7 +13,10 @@ const maxPeerRange = 256
 // normalize rewrites the settings from the spellings that people type to the canonical form. It leaves invalid values
 // for check and warnings to report. SECRET and STORE_PASSWORD keep their bytes.
 func (s *Settings) normalize() {
-	trimmed := []*string{&s.instance, &s.join, &s.grace, &s.history, &s.gossipPort, &s.metrics, &s.store.CA, &s.store.Cert, &s.store.Key, &s.store.User}
+	trimmed := []*string{
+		&s.instance, &s.join, &s.grace, &s.history, &s.gossipPort, &s.metrics, &s.hostBinding,
+		&s.store.CA, &s.store.Cert, &s.store.Key, &s.store.User,
+	}
 	for _, value := range trimmed {
 		*value = strings.TrimSpace(*value)
 	}

@@ -26,6 +26,7 @@ var spellingSamples = map[string]struct {
 	"HISTORY":           {"2160h", inputtest.Duration},
 	"GOSSIP_PORT":       {"7000", inputtest.Plain},
 	"FORWARD_GUARD":     {"false", inputtest.Bool},
+	"HOST_BINDING":      {"127.0.0.1", inputtest.Plain},
 	"HOST_FIREWALL":     {"true", inputtest.Bool},
 	"DNS_DEFAULT_ROUTE": {"true", inputtest.Bool},
 	"METRICS":           {":9793", inputtest.Plain},

@@ -35,6 +35,7 @@ var malformed = map[string]struct {
 	"GOSSIP_PORT":       {map[string]string{"GOSSIP_PORT": "65536"}, `GOSSIP_PORT="65536": not a port`},
 	"FORWARD_GUARD":     {map[string]string{"FORWARD_GUARD": "maybe"}, `FORWARD_GUARD="maybe": choose on or off`},
 	"DNS_DEFAULT_ROUTE": {map[string]string{"DNS_DEFAULT_ROUTE": "1.1.1.1"}, `DNS_DEFAULT_ROUTE="1.1.1.1": choose true or false`},
+	"HOST_BINDING":      {map[string]string{"HOST_BINDING": "::1"}, `HOST_BINDING="::1": write an IPv4 address`},
 	"HOST_FIREWALL":     {map[string]string{"HOST_FIREWALL": "ufw"}, `HOST_FIREWALL="ufw": choose true or false`},
 	"METRICS":           {map[string]string{"METRICS": "eth0:9793"}, `METRICS="eth0:9793": not an address`},
 	"STORE":             {map[string]string{"STORE": "http://10.0.0.9"}, `STORE="http://10.0.0.9": want etcd://`},

@@ -128,6 +128,9 @@ func (f Facts) defaultOptionFindings(n comparedNetwork) (list []health.Finding) 
 	if policy := n.Options["policy"]; policy != "" { // weft policy set leaves no option in Docker.
 		current = enginedefaults.WithOption(current, "policy", policy)
 	}
+	if binding := n.Options[status.HostBinding]; binding != "" { // Nor does HOST_BINDING.
+		current = enginedefaults.WithOption(current, plugin.OptionHostBinding, binding)
+	}
 	for _, o := range enginedefaults.Missing(f.EngineConfig, n.Mode, current) {
 		fromSetting := o.Key == record.OptionEncrypted && n.Options[o.Key] != "" // ENCRYPT leaves no option in Docker.
 		if fromSetting || strings.HasSuffix(o.Key, "gateway_mode_ipv6") && !n.docker.EnableIPv6 {

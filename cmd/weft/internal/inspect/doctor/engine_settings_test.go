@@ -58,6 +58,7 @@ func TestUnfollowedEngineSettingsAreReported(t *testing.T) {
 		{"", pools("POOLS", "10.0.0.0/8:24"), "does not follow"},
 		{"", pools("SCOPE", "global"), ""},
 		{loopback, nil, "more open"},
+		{loopback, func(f *Facts) { f.Plugins[0].Networks[0].Options = map[string]string{"host_binding_ipv4": "127.0.0.1"} }, ""},
 		{loopback, byCompose, binding + `: "127.0.0.1"`},
 		{loopback, func(f *Facts) { f.Engine.Networks[0].Internal = true }, ""},
 		{loopback, option(binding, "0.0.0.0"), ""},

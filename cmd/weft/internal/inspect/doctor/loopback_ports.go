@@ -78,7 +78,7 @@ func (f *Facts) ReadPortMaps(ctx context.Context) error {
 // site.
 func checkLoopbackPorts(f Facts) (list []health.Finding) {
 	for _, e := range f.routedEndpoints() {
-		open, closed := e.loopbackPorts(f.PortMaps[e.container.ID], f.defaultHostIP(e.Network))
+		open, closed := e.loopbackPorts(f.PortMaps[e.container.ID], f.defaultHostIP(e.network))
 		subject := "container " + e.container.Name
 		if len(open) > 0 {
 			x := health.LoopbackPortOpen.Of(subject, "%s", clipList(open)).About(e.ID)
@@ -93,9 +93,13 @@ func checkLoopbackPorts(f Facts) (list []health.Finding) {
 
 // defaultHostIP returns the host address for a network's published ports that specify no address. The zero value means
 // all addresses.
-func (f Facts) defaultHostIP(network string) (addr netip.Addr) {
+func (f Facts) defaultHostIP(network status.Network) netip.Addr {
+	addr, err := netip.ParseAddr(network.Options[status.HostBinding])
+	if err == nil { // Docker does not know an address that comes from HOST_BINDING.
+		return addr
+	}
 	for _, n := range f.Engine.Networks {
-		if n.ID == network {
+		if n.ID == network.ID {
 			addr, _ = netip.ParseAddr(strings.TrimSpace(n.Options[plugin.OptionHostBinding])) // addr stays zero if the option is not set
 		}
 	}

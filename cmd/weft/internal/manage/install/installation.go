@@ -35,7 +35,7 @@ func (in Installation) Run(ctx context.Context, first []steps.Step) (changed boo
 	case err != nil:
 		return false, err
 	}
-	if in.Settings.Values, err = in.withMissedEnginePools(ctx, plugin); err != nil {
+	if in.Settings.Values, err = in.withMissedEngineSettings(ctx, plugin); err != nil {
 		return false, err
 	}
 	if in.Bundle != "" && (!hasBundleFiles(plugin.Dir, in.Bundle) || upgrade.Unfinished(plugin)) {
@@ -58,7 +58,7 @@ func (in Installation) create(ctx context.Context, first []steps.Step) error {
 	if err := upgrade.CheckBundle(in.Bundle); err != nil {
 		return fmt.Errorf("bundle %s: %w", in.Bundle, err)
 	}
-	values, err := in.withEnginePools(ctx)
+	values, err := in.withEngineSettings(ctx, Plugin{})
 	if err != nil {
 		return err
 	}

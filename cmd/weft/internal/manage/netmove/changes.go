@@ -127,8 +127,11 @@ func (c Changes) apply(n network) network {
 	if c.hasAny(mtuOptions...) {
 		maps.DeleteFunc(n.Options, func(key, _ string) bool { return slices.Contains(mtuOptions, key) })
 	}
-	if egress := input.Keyword(c.Options["egress"]); egress == "engine" || egress == "none" { // A move adds this option.
-		delete(n.Options, record.OptionMasqueradeBridges)
+	if egress := input.Keyword(c.Options["egress"]); egress == "engine" || egress == "none" {
+		delete(n.Options, record.OptionMasqueradeBridges)     // A move adds this option.
+		if n.Options[plugin.OptionHostBinding] == "0.0.0.0" { // An update adds this one, if HOST_BINDING is set.
+			delete(n.Options, plugin.OptionHostBinding)
+		}
 	}
 	handover.SetOptions(n.Options, c.Options)
 	if !c.changesIPv6(n) {

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/handover"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // ComposeError refuses to update the network of a Compose project.
@@ -23,7 +24,7 @@ type ComposeError struct {
 func (p *Plan) composeError(x *handover.Export, n status.Network) error {
 	from, changes := p.move.From, p.move.Changes
 	options := maps.Collect(maps.All(x.Overrides))
-	for _, key := range []string{record.OptionHostFirewall, record.OptionVNI, record.OptionEncrypted, "discovery_types"} {
+	for _, key := range []string{record.OptionHostFirewall, plugin.OptionHostBinding, record.OptionVNI, record.OptionEncrypted, "discovery_types"} {
 		if value := x.Defaults[key]; value != "" {
 			options[key] = value
 		}

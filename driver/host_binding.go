@@ -1,0 +1,35 @@
+package driver
+
+import (
+	"cmp"
+	"net/netip"
+
+	"github.com/weftnet/weft/driver/record"
+)
+
+// resolveHostBinding returns the value of host_binding_ipv4 for the record of a network. The setting counts only while
+// the network has no record.
+func (d *Driver) resolveHostBinding(n record.Network) netip.Addr {
+	if n.Options.HostBinding.IsValid() || !d.acceptsHostBinding(n) {
+		return n.Options.HostBinding
+	}
+	if old, exists := d.networkRecord(n.ID); exists {
+		return old.Options.HostBinding
+	}
+	return d.hostBinding
+}
+
+// acceptsHostBinding reports whether a network is a bridge whose ports weft publishes.
+func (d *Driver) acceptsHostBinding(n record.Network) bool {
+	t := d.traits(n)
+	return n.Mode == record.ModeBridge && t.Gateway && t.Closed == nil
+}
+
+// successorHostBinding returns the value of host_binding_ipv4 with which a network's successor publishes its ports on
+// the same addresses, whatever the setting is. It is zero if the successor needs no such option.
+func (d *Driver) successorHostBinding(n record.Network) netip.Addr {
+	if !d.hostBinding.IsValid() || !d.acceptsHostBinding(n) {
+		return n.Options.HostBinding
+	}
+	return cmp.Or(n.Options.HostBinding, netip.IPv4Unspecified())
+}
