@@ -189,7 +189,7 @@ func checkGoldenLine(run commandRunner, line string) error {
 		return err
 	case w[0] == "sysctl":
 		name, value, _ := strings.Cut(w[1], "=")
-		if name == "net.ipv6.conf.all.forwarding" {
+		if name == "net.ipv4.ip_forward" || name == "net.ipv6.conf.all.forwarding" {
 			value = "2" // The kernel package turns it on with this value, so that another program's 1 shows.
 		}
 		out, err = run("cat", "/proc/sys/"+strings.ReplaceAll(name, ".", "/"))

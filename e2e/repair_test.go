@@ -304,6 +304,10 @@ func TestBridgeWorksWhenEngineDisablesIptables(t *testing.T) {
 		}
 	}
 	e.RemoveAll(t)
+	e.CheckIdle(t)
+	if got := strings.TrimSpace(e.Net(t, "sysctl", "-n", "net.ipv4.ip_forward")); got != "0" {
+		t.Errorf("after the last container, ip_forward is %s", got)
+	}
 	e.CheckClean(t)
 }
 

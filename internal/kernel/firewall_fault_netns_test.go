@@ -2,7 +2,6 @@ package kernel
 
 import (
 	"context"
-	"regexp"
 	"runtime"
 	"strings"
 	"testing"
@@ -58,7 +57,7 @@ func TestFirewallRecoversFromInterruptionAtEveryStep(t *testing.T) {
 		"flushed and killed": func(k *Kernel, host *netnstest.NS) { flush(k, host); runtime.Goexit() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := interruption{do: do, killed: strings.HasSuffix(name, "killed"), flushed: strings.HasPrefix(name, "flushed")}
+			x := interruption{do: do, killed: strings.HasSuffix(name, "killed")}
 			x.s = network()
 			x.s.Veths, x.s.Sockets = x.s.Veths[2:], x.s.Sockets[:1]
 			x.s.Forward4, x.s.Forward6 = true, true
@@ -79,13 +78,13 @@ func TestFirewallRecoversFromInterruptionAtEveryStep(t *testing.T) {
 
 // interruption is one way to interrupt the firewall, with counters of how often it happened.
 type interruption struct {
-	do              func(k *Kernel, host *netnstest.NS)
-	killed, flushed bool
-	k               *Kernel
-	host            *netnstest.NS
-	s               datapath.State
-	full            string // the listing of the table when it has all elements of s
-	count, between  int
+	do             func(k *Kernel, host *netnstest.NS)
+	killed         bool
+	k              *Kernel
+	host           *netnstest.NS
+	s              datapath.State
+	full           string // the listing of the table when it has all elements of s
+	count, between int
 }
 
 func (x *interruption) list() string {
@@ -149,25 +148,9 @@ func (x *interruption) whole(t *testing.T, n int) {
 		t.Errorf("step %d: there was something left to do: %q", n, lines)
 	}
 	wantState(t, x.k, x.s)
-	want := x.full
-	if x.killed && x.flushed {
-		// Only the table records that weft turned on IPv4 forwarding. If it is deleted while the
-		// process is dead, the host forwards for everyone.
-		want = unguarded(want)
-	}
-	have := x.list()
-	if x.killed && x.flushed {
-		have = unguarded(have)
-	}
-	if d := cmp.Diff(sortedLines(want), sortedLines(have)); d != "" {
+	if d := cmp.Diff(sortedLines(x.full), sortedLines(x.list())); d != "" {
 		t.Errorf("step %d: the table is not what it would have been:\n%s", n, d)
 	}
-}
-
-// unguarded returns an nft listing without the chain and the elements of the forwarding guard.
-func unguarded(list string) string {
-	list = regexp.MustCompile(`(?s)\n\n\tchain guard \{.*?\n\t\}`).ReplaceAllString(list, "")
-	return regexp.MustCompile(`\n\s*elements = \{ "?ipv[46]"?(, "?ipv6"?)? \}`).ReplaceAllString(list, "")
 }
 
 // reopen closes the Kernel, unless it is closed, and opens a new one, like a restart of the plugin.

@@ -183,7 +183,7 @@ func TestIPv6ForwardingOfRouterIsLeftAlone(t *testing.T) {
 // leaveUnsigned leaves the guard and a value without the signature, as release 1.2.0 or a crash does.
 func (h *forwardingHost) leaveUnsigned(value string) {
 	h.t.Helper()
-	if err := h.k.writeIPv6GuardLocked(h.t.Context(), yieldingGuard); err != nil {
+	if err := h.k.forwarding6.writeGuard(h.t.Context(), yieldingGuard); err != nil {
 		h.t.Fatal(err)
 	}
 	h.set("all.forwarding=" + value)
@@ -347,13 +347,14 @@ func TestIPv6ForwardingStaysOnForContainersOfOtherPrograms(t *testing.T) {
 	h.Exec("nft", "flush", "ruleset")
 	h.reconcile(false)
 	h.want("after a flush", "2", true)
-	if out := h.uninstall(); !strings.Contains(out, "stays on for the containers on docker0") {
+	if out := h.uninstall(); !strings.Contains(out, "also for the containers on docker0") {
 		t.Errorf("uninstall did not warn:\n%s", out)
 	}
-	h.want("uninstalled", "2", false)
+	h.want("uninstalled", "0", false)
 
 	h.Exec("ip", "route", "add", "default", "via", "10.8.0.254")
-	if out := h.uninstall(); !strings.Contains(out, "IPv6 forwarding, which weft had turned on") {
+	h.turnOn()
+	if out := h.uninstall(); !strings.Contains(out, "IPv6 forwarding, which weft had turned on") || strings.Contains(out, "docker0") {
 		t.Errorf("uninstall did not report the change:\n%s", out)
 	}
 	h.want("uninstalled beside a bridge that leads to the LAN", "0", false)

@@ -81,8 +81,8 @@ type Kernel struct {
 
 	mu      sync.Mutex // mu is held while forwarding is switched on or off, or its guard or uplinks change
 	uplinks []string   // the uplinks that were last written to the firewall
-	// sawSignature is set once weft's 2 in the sysctl of IPv6 forwarding has been signed. An unsigned 2 is then somebody else's.
-	sawSignature bool
+	// forwarding4 and forwarding6 turn IP forwarding on and off.
+	forwarding4, forwarding6 forwarding
 
 	clientLinksMu sync.Mutex // clientLinksMu keeps an older list of links from replacing a newer one
 }
@@ -111,6 +111,8 @@ func New(c Config) (_ *Kernel, err error) {
 		hookDue:       make(chan struct{}, 1),
 		moved:         make(chan struct{}, 1),
 	}
+	k.forwarding4 = forwarding{k: k, family: sysctl.IPv4}
+	k.forwarding6 = forwarding{k: k, family: sysctl.IPv6}
 	k.exemptions.bridges = map[string][]netip.Prefix{}
 	if k.links, err = rtnl.NewLinks(c.Log, in.Group, k.sysctl); err != nil {
 		return nil, err

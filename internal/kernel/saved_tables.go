@@ -2,6 +2,7 @@ package kernel
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -24,15 +25,29 @@ func (k *Kernel) DropSavedGuard(ctx context.Context) error {
 	if used, err := k.hasLinks(ctx); err != nil || used {
 		return err
 	}
-	state, err := k.sysctl.IPv6Forwarding()
-	if err != nil {
+	state4, err4 := k.forwarding4.state()
+	state6, err6 := k.forwarding6.state()
+	if err := errors.Join(err4, err6); err != nil {
 		return err
 	}
-	if guard6 && state.Signed() { // Some instance has turned it on in this boot, so this guard is due.
-		return k.firewall.SetFamilies(ctx, ruleset.SetGuard, false, true)
+	// A signature shows that some instance has turned forwarding on in this boot, so that guard is due.
+	due4, due6 := guard4 && state4.Signed(), guard6 && state6.Signed()
+	if due4 || due6 {
+		return k.keepGuardsLocked(ctx, due4, due6)
 	}
 	k.log.Info("deleting the forwarding guard and the nft tables that a saved firewall has loaded")
 	return k.firewall.Drop(ctx)
+}
+
+// keepGuardsLocked deletes the guard of each family that is not to be kept.
+func (k *Kernel) keepGuardsLocked(ctx context.Context, keep4, keep6 bool) error {
+	for _, set := range guardSets {
+		has4, has6 := k.firewall.Families(set)
+		if err := k.firewall.SetFamilies(ctx, set, has4 && keep4, has6 && keep6); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // hasLinks reports whether the host has a link of this instance.

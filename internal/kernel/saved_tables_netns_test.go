@@ -84,7 +84,7 @@ func TestRepairSeesElementsOfAnotherVersionOnHostWithoutNetworks(t *testing.T) {
 	if got := owned(t, h.k).Elements; !slices.Equal(got, stale) {
 		t.Errorf("got %v, want %v", got, stale)
 	}
-	if !h.k.hasIPv6(ruleset.SetGuard) {
+	if !h.k.forwarding6.isIn(ruleset.SetGuard) {
 		t.Error("the guard is lost")
 	}
 }

@@ -10,9 +10,8 @@ import (
 	"github.com/weftnet/weft/internal/kernel/nft"
 )
 
-// Uninstall removes all kernel objects of the instance and describes them for people. Only IPv4
-// forwarding and src_valid_mark stay: other programs may rely on them. It refuses while running
-// containers use the objects.
+// Uninstall removes all kernel objects of the instance and describes them for people. Only
+// src_valid_mark stays: other programs may rely on it. It refuses while running containers use the objects.
 func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 	tables, err := k.firewall.Tables(ctx) // list the tables before Owned, which may create weft's table
 	if err != nil {
@@ -41,14 +40,12 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 			"xargs -r ovs-vsctl destroy qos; done", k.instance.Name)
 	}
 	removed := summarize(have)
-	ended, err := k.uninstallIPv6Forwarding(ctx) // Forwarding must end before its guard does.
+	lines, err := k.uninstallForwarding(ctx) // Forwarding must end before its guard does.
+	removed = append(removed, lines...)
 	if err != nil {
 		return removed, err
 	}
-	if ended {
-		removed = append(removed, "IPv6 forwarding, which weft had turned on")
-	}
-	lines, err := k.Encrypt(ctx, datapath.WireGuardConfig{})
+	lines, err = k.Encrypt(ctx, datapath.WireGuardConfig{})
 	if err != nil {
 		return removed, err
 	}

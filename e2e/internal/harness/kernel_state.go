@@ -171,7 +171,7 @@ func (e *Engine) elementsOf(tb testing.TB, table string) []string {
 	for _, x := range doc.Nftables {
 		for _, s := range []*set{x.Set, x.Map} {
 			// Skip the permanent sets. The set guard keeps the host from routing foreign traffic if weft turned on
-			// forwarding. It outlasts the last container, so the elements that lift the guard stay too. The set
+			// forwarding. It can outlast the last container, as can the sets lifted and yielding. The set
 			// uplinks has bridges of the host, whose elements stay as long as the bridges exist.
 			if s == nil || s.Name == "guard" || s.Name == "lifted" || s.Name == "uplinks" || s.Name == "mdns_filtered" ||
 				s.Name == "engine_bridges" || s.Name == "yielding" {

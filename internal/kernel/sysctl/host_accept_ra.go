@@ -17,7 +17,7 @@ import (
 //
 // Upstream: Linux 6.1.195, 7.2.13: include/net/ipv6.h, ipv6_accept_ra.
 func (s *Settings) keepRouters(d *datapath.Done) error {
-	entries, err := os.ReadDir(filepath.Join(s.root, ipv6Conf))
+	entries, err := os.ReadDir(filepath.Join(s.root, IPv6.conf()))
 	if err != nil {
 		return fmt.Errorf("list interfaces with IPv6: %w", err)
 	}
@@ -26,7 +26,7 @@ func (s *Settings) keepRouters(d *datapath.Done) error {
 		case "all", "lo":
 			continue
 		}
-		name := filepath.Join(ipv6Conf, e.Name(), "accept_ra")
+		name := filepath.Join(IPv6.conf(), e.Name(), "accept_ra")
 		v, err := s.get(name)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // the interface is gone
@@ -37,7 +37,7 @@ func (s *Settings) keepRouters(d *datapath.Done) error {
 		if v != "1" {
 			continue
 		}
-		if own, err := s.get(filepath.Join(ipv6Conf, e.Name(), "forwarding")); err == nil && own == "1" {
+		if own, err := s.get(filepath.Join(IPv6.conf(), e.Name(), "forwarding")); err == nil && own == "1" {
 			continue // the interface ignores advertisements by its own setting
 		}
 		if _, err := s.Set(name, "2"); err != nil && !errors.Is(err, fs.ErrNotExist) {

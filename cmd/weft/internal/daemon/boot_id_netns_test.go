@@ -13,7 +13,8 @@ import (
 )
 
 func TestGuardIsDroppedOnlyAtFirstStartAfterBoot(t *testing.T) {
-	netnstest.Enter(t).Exec("sysctl", "-qw", "net.ipv4.ip_forward=0")
+	host := netnstest.Enter(t)
+	host.Exec("sysctl", "-qw", "net.ipv4.ip_forward=0")
 	log, _ := test.NewNullLogger()
 	k, err := kernel.New(kernel.Config{Log: log})
 	if err != nil {
@@ -23,6 +24,7 @@ func TestGuardIsDroppedOnlyAtFirstStartAfterBoot(t *testing.T) {
 	if _, err := k.Ensure(t.Context(), datapath.State{Forward4: true}); err != nil {
 		t.Fatal(err)
 	}
+	host.Exec("sysctl", "-qw", "net.ipv4.ip_forward=1") // A boot erases weft's signature too.
 	open := func() *store.Bolt {
 		db, err := store.OpenBoot(filepath.Join(t.TempDir(), "test.db"), "a")
 		if err != nil {

@@ -16,7 +16,7 @@ var checks = []func(Facts) []health.Finding{
 	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkRuleEffects, checkUnreachedDrops,
 	checkDropsThatNameParent,
 	checkPoliciesByCommand, checkPolicyRules,
-	checkLoopbackPorts, checkForwarding, checkIPv6Guard, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
+	checkLoopbackPorts, checkForwarding, checkForwardingGuard, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
 	checkFailedStarts, checkCrashes, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
 	checkMissingIPv6Leases, checkCutOffContainers, checkSidecars, checkResolvers, checkOutdatedResolvers,
 	checkKernelVersion, checkUnknownPorts,

@@ -446,7 +446,7 @@ func TestForwardingIsCheckedWhilePluginIsDown(t *testing.T) {
 	t.Parallel()
 	h := newHost(t)
 	h.plugin = Plugin{Error: "no plugin found"}
-	h.Exec("sh", "-ec", "sysctl -qw net.ipv4.ip_forward=0; iptables-nft -F FORWARD")
+	h.Exec("sh", "-ec", "sysctl -qw net.ipv4.ip_forward=0; iptables-nft -F FORWARD; ip link add port master wfbone type veth peer name inside")
 	var got []health.Code
 	for _, f := range h.findings() {
 		got = append(got, f.Code)

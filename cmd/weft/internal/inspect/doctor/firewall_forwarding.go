@@ -129,7 +129,7 @@ func checkForwarding(f Facts) (list []health.Finding) {
 		}
 		inUse := slices.ContainsFunc(f.Host.Links, func(port hostinfo.Link) bool { return port.Kind == "veth" && port.PortOf == l.Name })
 		for _, a := range l.Addrs {
-			if a.Addr().Is4() || inUse { // IPv6 forwarding ends with the last container
+			if inUse { // forwarding ends with the last container
 				need(a.Addr())
 			}
 		}

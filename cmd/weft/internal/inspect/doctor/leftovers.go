@@ -76,7 +76,7 @@ func (f Facts) Left(files []string) Document {
 		d.Findings = append(d.Findings, health.LeftBehind.Of("saved firewall", "%s", file.Path).Doing("%s", file.Remedy()))
 	}
 	d.Findings = append(d.Findings, checkDamagedForwardRules(f)...)
-	d.Findings = append(d.Findings, checkIPv6Guard(f)...)
+	d.Findings = append(d.Findings, checkForwardingGuard(f)...)
 	return d
 }
 

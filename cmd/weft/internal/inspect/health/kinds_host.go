@@ -123,13 +123,12 @@ var hostKinds = map[Code]Kind{
 	ForwardingGuarded: {
 		Severity: Note, Title: "weft guards forwarding that it cannot turn off",
 		Follows: "the host routes only for containers while they run, and for everybody after the last one stops",
-		Do: "unless the host is a router, reboot, or type sysctl -w net.ipv6.conf.all.forwarding=0, " +
-			"which interrupts the containers' IPv6 for up to 30 seconds; to let a router forward for everybody, type weft set FORWARD_GUARD=off",
+		Do:      "unless the host is a router, reboot; to let a router forward for everybody, type weft set FORWARD_GUARD=off",
 	},
 	ForwardingLeftOn: {
 		Severity: Warning, Title: "forwarding that weft turned on has no guard", From: []Code{PluginDown},
 		Follows: "the host routes for everybody, unless its firewall forbids that",
-		Do:      "start the plugin; or, if no container needs IPv6, type sysctl -w net.ipv6.conf.all.forwarding=0",
+		Do:      "start the plugin, or turn forwarding off: docs/firewall.md, Forwarding",
 	},
 	RouteMissing: {
 		Severity: Note, Title: "this host has no default route",

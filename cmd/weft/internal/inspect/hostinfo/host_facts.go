@@ -38,8 +38,8 @@ type Host struct {
 	Tables []string // the nftables tables of all weft instances, such as "inet weft"
 	// Forward4 and Forward6 are the IP forwarding sysctls.
 	Forward4, Forward6 bool
-	// Forward6ForAll is set if the sysctl for IPv6 is 1, and Forward6ByWeft if it is 2 and has weft's signature.
-	Forward6ForAll, Forward6ByWeft bool
+	// ForwardForAll has the families whose sysctl is 1, and ForwardByWeft those where it is 2 and has weft's signature.
+	ForwardForAll, ForwardByWeft []sysctl.Family
 	// BridgeFilter is set if packets between the ports of one bridge pass FORWARD too.
 	BridgeFilter bool
 	Lacks        []Feature     // the features that the kernel lacks
@@ -94,10 +94,16 @@ func Read(ctx context.Context, log logrus.FieldLogger, sys string) (h Host, err 
 		*on, err = s.On(name)
 		errs = append(errs, err)
 	}
-	forwarding, err := s.IPv6Forwarding()
-	errs = append(errs, err)
-	h.Forward6ForAll = forwarding.All == sysctl.ForwardingForAll
-	h.Forward6ByWeft = forwarding.Signed()
+	for _, family := range sysctl.Families {
+		forwarding, err := s.ForwardingState(family)
+		errs = append(errs, err)
+		if forwarding.All == sysctl.ForwardingForAll {
+			h.ForwardForAll = append(h.ForwardForAll, family)
+		}
+		if forwarding.Signed() {
+			h.ForwardByWeft = append(h.ForwardByWeft, family)
+		}
+	}
 	h.TooOldFor = UnmetRequirements()
 	h.Lacks, err = missingFeatures(log)
 	return h, errors.Join(append(errs, err)...)

@@ -111,11 +111,11 @@ func (p *Namespace) View(ctx context.Context, from, to netip.Addr) (v View, err 
 			return err
 		}
 		v.Route = route(h, from, to)
-		v.Forwards = setting("ipv4/ip_forward") == "1"
+		forwarding := setting("ipv4/ip_forward")
 		if to.Is6() {
-			value := setting("ipv6/conf/all/forwarding") // weft writes 2
-			v.Forwards = value != "" && value != "0"
+			forwarding = setting("ipv6/conf/all/forwarding")
 		}
+		v.Forwards = forwarding != "" && forwarding != "0" // weft writes 2
 		v.Listeners, err = listeners("/proc/thread-self/net")
 		return err
 	})

@@ -50,5 +50,5 @@ func (sc Scope) hasUnobservedPorts(containers []engine.Container, network string
 
 func hostForwards() bool {
 	value, err := os.ReadFile("/proc/sys/net/ipv4/ip_forward")
-	return err == nil && string(value) == "1\n"
+	return err == nil && string(value) != "0\n" // weft writes 2
 }

@@ -7,12 +7,14 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/kernel/sysctl"
 )
 
-// ipv6ContainerLinks returns the names of the links through which the host routes IPv6 to containers. It reads only the
-// kernel, so it also finds the containers of stopped instances, of lost records and of other programs.
-func (k *Kernel) ipv6ContainerLinks(ctx context.Context) ([]string, error) {
-	links, err := k.containerLinks(ctx)
+// routedContainerLinks returns the names of the links through which the host routes a family to containers. It reads
+// only the kernel, so it also finds the containers of stopped instances, of lost records and of other programs.
+func (k *Kernel) routedContainerLinks(ctx context.Context, family sysctl.Family) ([]string, error) {
+	links, err := k.containerLinks(ctx, family)
 	if err != nil || len(links) == 0 {
 		return nil, err
 	}
@@ -28,7 +30,8 @@ func (k *Kernel) ipv6ContainerLinks(ctx context.Context) ([]string, error) {
 	}
 	var names []string
 	for _, r := range routes {
-		if r.Type != unix.RTN_UNICAST || !r.To.Addr().Is6() || !r.To.Addr().IsGlobalUnicast() || local[r.To] {
+		inFamily := r.To.Addr().Is6() == (family == sysctl.IPv6)
+		if r.Type != unix.RTN_UNICAST || !inFamily || !r.To.Addr().IsGlobalUnicast() || local[r.To] {
 			continue
 		}
 		for _, hop := range r.Hops {
@@ -44,7 +47,7 @@ func (k *Kernel) ipv6ContainerLinks(ctx context.Context) ([]string, error) {
 // containerLinks returns, by index, the names of the links through which the host may route to containers: the host
 // sub-interfaces of all instances, and the bridges that have a veth. On a bridge that leads to the LAN, only weft's
 // veths count, for their published ports: other guests use the LAN's router.
-func (k *Kernel) containerLinks(ctx context.Context) (map[int]string, error) {
+func (k *Kernel) containerLinks(ctx context.Context, family sysctl.Family) (map[int]string, error) {
 	all, err := k.links.List(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list links: %w", err)
@@ -67,6 +70,8 @@ func (k *Kernel) containerLinks(ctx context.Context) (map[int]string, error) {
 		case byWeft && (l.Kind == "macvlan" || l.Kind == "ipvlan"):
 			links[l.Index] = l.Name
 		case l.Kind == "veth" && isPort && (byWeft || !slices.Contains(uplinks, bridge)):
+			links[l.Master] = bridge
+		case l.Kind == "vxlan" && isPort && l.Another() && family == sysctl.IPv4: // It may publish the ports of other hosts' containers.
 			links[l.Master] = bridge
 		}
 	}
