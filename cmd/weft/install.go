@@ -51,7 +51,8 @@ If dhcpcd, ConnMan or systemd-networkd would configure weft's interfaces, they a
 configuration. No link goes down. ConnMan reads the change only when you restart it.
 
 With systemd, the units weft-resolv.path and weft-resolv.service give the plugin a copy of
-/etc/resolv.conf whenever that changes, so that weft's DNS asks the same servers as the host.
+/etc/resolv.conf whenever that changes, so that weft's DNS asks the same servers as the host. A
+drop-in for nftables.service leaves weft's rules out when that loads a saved firewall at boot.
 
 If a step fails, or you press Ctrl-C, the earlier ones are undone. An upgrade that works stays, even
 if new settings then fail. The command ends with weft doctor, whose findings do not change the exit
@@ -150,7 +151,13 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 	if err := runner.Run(ctx, unitSteps...); err != nil { // /etc may be read-only.
 		in.Host.Warn(fmt.Sprintf("weft's DNS will not notice if a program replaces /etc/resolv.conf: %v", err))
 	}
-	if !changed && len(unitSteps) == 0 {
+	dropInSteps := t.dropIn.Install()
+	if err := runner.Run(ctx, dropInSteps...); err != nil {
+		in.Host.Warn(fmt.Sprintf("a saved firewall with weft's rules may not load at boot (docs/firewall.md, Saving the firewall): %v", err))
+	} else if len(dropInSteps) > 0 && !runner.DryRun {
+		p.printNote("If you save the firewall with nft list ruleset, nftables.service now starts without weft's rules in it.")
+	}
+	if !changed && len(unitSteps)+len(dropInSteps) == 0 {
 		p.printNote("weft is already installed; nothing is changed.")
 	}
 	if in.Bundle == "" && len(given) == 0 {

@@ -27,6 +27,7 @@ type installTarget struct {
 	binDirSet bool // binDirSet is true if --bin-dir chose the command's directory.
 	firewalld install.Firewalld
 	units     install.ResolverUnits
+	dropIn    install.NftablesDropIn
 }
 
 func (t installTarget) allPlugins() []install.Plugin {
@@ -89,6 +90,7 @@ func (p program) findInstallTarget(ctx context.Context, name, binDir string) (t 
 	}
 	t.firewalld = install.Firewalld{Client: steps.Program{Name: "firewall-cmd"}, Ignore: t.engine.Rootless()}
 	t.units = install.ResolverUnits{Root: p.root, Ignore: t.engine.Rootless()}
+	t.dropIn = install.NftablesDropIn{Root: p.root, Ignore: t.engine.Rootless()}
 	t.command.NewerPlugin = install.NewerPlugin(t.allPlugins(), version)
 	t.binDirSet = binDir != ""
 	if !t.binDirSet {

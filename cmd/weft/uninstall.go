@@ -22,9 +22,9 @@ func (p program) uninstall() *cobra.Command {
 		Use: "uninstall", Short: "Remove weft with --all, or only what a deleted plugin has left", Args: argCount(0, 0),
 		Long: `With --all, remove the plugin with its records and settings, its interfaces and firewall rules, and
 the command weft with its manual, man pages and completion. That is refused while networks, or
-projects moved with weft migrate, use the plugin. The command, the units weft-resolv.* and the
-entries in firewalld and in the network manager stay while another plugin of weft is installed.
-Files of a package always stay.
+projects moved with weft migrate, use the plugin. The command, the units weft-resolv.*, the
+drop-in for nftables.service and the entries in firewalld and in the network manager stay while
+another plugin of weft is installed. Files of a package always stay.
 
 Without --all, remove only what a deleted plugin has left in this host's network.`,
 	}

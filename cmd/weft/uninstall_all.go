@@ -62,7 +62,7 @@ func (p program) uninstallAll(ctx context.Context, t installTarget, instance str
 	if err := runner.Run(ctx, install.ManualOf(t.command.Path).Uninstall(ctx)...); err != nil {
 		p.printNote(fmt.Sprintf("The manual stays: %v.", err))
 	}
-	if err := runner.Run(ctx, t.units.Uninstall()...); err != nil {
+	if err := runner.Run(ctx, slices.Concat(t.units.Uninstall(), t.dropIn.Uninstall())...); err != nil {
 		p.printNote(fmt.Sprintf("weft's units stay in systemd: %v.", err))
 	}
 	commandSteps, note := t.command.Uninstall(ctx)

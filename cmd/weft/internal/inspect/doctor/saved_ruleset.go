@@ -11,6 +11,7 @@ import (
 type savedRuleset struct {
 	savedrules.File
 	bootError string // why nft would refuse these rules at boot; "" if they load
+	skipped   bool   // whether weft's drop-in keeps them from nft at boot
 }
 
 func (r savedRuleset) advice() string {
@@ -29,7 +30,7 @@ func (f *Facts) readSavedRulesets(ctx context.Context, root string) {
 	for _, file := range savedrules.Find(root) {
 		bootError, err := file.BootError(ctx, cards)
 		f.NoteUnread(err)
-		f.savedRulesets = append(f.savedRulesets, savedRuleset{file, bootError})
+		f.savedRulesets = append(f.savedRulesets, savedRuleset{file, bootError, file.SkippedAtBoot(root)})
 	}
 }
 
@@ -37,7 +38,11 @@ func (f *Facts) readSavedRulesets(ctx context.Context, root string) {
 func checkSavedRulesets(f Facts) (list []health.Finding) {
 	for _, file := range f.savedRulesets {
 		if file.bootError != "" {
-			list = append(list, health.FirewallSaved.Of(file.Path, "nft: %s", file.bootError).Doing("%s", file.advice()))
+			code := health.FirewallSaved
+			if file.skipped {
+				code = health.FirewallReload
+			}
+			list = append(list, code.Of(file.Path, "nft: %s", file.bootError).Doing("%s", file.advice()))
 		}
 		if file.ForwardsEverything() {
 			finding := health.ForwardOpen.Of(file.Path, "the rule returns whenever this file is loaded; %s", f.forwardingUsers())

@@ -10,6 +10,7 @@ const (
 	ForwardWasOpen    Code = "forward-was-open"
 	FirewallCloses    Code = "firewall-closes"
 	FirewallFlushes   Code = "firewall-flushes"
+	FirewallReload    Code = "firewall-reload"
 	FirewallSaved     Code = "firewall-saved"
 	LinksManaged      Code = "links-managed"
 	ForeignAddress    Code = "foreign-address"
@@ -68,6 +69,11 @@ var hostKinds = map[Code]Kind{
 		Severity: Note, Title: "a reload of the firewall removes weft's rules too",
 		Follows: "a running plugin restores them within a second; a stopped one leaves networks open to each other",
 		Do:      "reload the firewall only while the plugin runs",
+	},
+	FirewallReload: {
+		Severity: Note, Title: "a saved firewall has rules of weft's that a reload may not load",
+		Follows: "at boot, your rules load without weft's; but a reload can fail, and then applies none of your changes",
+		Do:      "delete weft's rules from the file: docs/firewall.md, Saving the firewall",
 	},
 	FirewallSaved: {
 		Severity: Warning, Title: "a saved firewall has rules of weft's that cannot load at boot",

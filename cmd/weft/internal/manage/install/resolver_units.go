@@ -3,7 +3,6 @@ package install
 import (
 	"context"
 	_ "embed" // for the units
-	"os"
 	"path/filepath"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
@@ -49,8 +48,7 @@ func (u ResolverUnits) Uninstall() (list []steps.Step) {
 	}
 	for _, unit := range []string{pathUnit, serviceUnit} {
 		if file := filepath.Join(u.dir(), unit); exists(file) {
-			remove := steps.Step{Line: steps.Line("rm", file), Do: func(context.Context) error { return safefile.Remove(file) }}
-			list = append(list, systemctlStep("disable", "--now", unit), remove)
+			list = append(list, systemctlStep("disable", "--now", unit), removeFileStep(file))
 		}
 	}
 	if len(list) == 0 {
@@ -60,32 +58,18 @@ func (u ResolverUnits) Uninstall() (list []steps.Step) {
 }
 
 func (u ResolverUnits) applies() bool {
-	return !u.Ignore && !u.masked() && exists(filepath.Join("/", u.Root, "run/systemd/system"))
-}
-
-// masked reports whether the host's owner has turned the units off with systemctl mask.
-func (u ResolverUnits) masked() bool {
-	target, _ := os.Readlink(filepath.Join(u.dir(), pathUnit)) // A file that is no link has no target.
-	return target == os.DevNull
+	return !u.Ignore && !isMasked(filepath.Join(u.dir(), pathUnit)) && runsSystemd(u.Root)
 }
 
 func (u ResolverUnits) dir() string { return filepath.Join("/", u.Root, "etc/systemd/system") }
 
 // write returns the step that writes a unit's file, or none if it has that text.
 func (u ResolverUnits) write(unit, text string) []steps.Step {
-	file := filepath.Join(u.dir(), unit)
-	if present, err := os.ReadFile(file); err == nil && string(present) == text {
-		return nil
-	}
-	return []steps.Step{{Line: "# write " + file, Do: func(context.Context) error { return safefile.Replace(file, []byte(text)) }}}
+	return writeSteps(filepath.Join(u.dir(), unit), text)
 }
 
 // unitIs reports whether a unit is "enabled" or "active".
 func unitIs(ctx context.Context, state, unit string) bool {
 	_, err := steps.Program{Name: "systemctl"}.Output(ctx, "is-"+state, unit)
 	return err == nil
-}
-
-func systemctlStep(args ...string) steps.Step {
-	return managerStep(append([]string{"systemctl"}, args...))
 }
