@@ -161,7 +161,7 @@ func (b Bridge) Network(n record.Network) datapath.State {
 		return s
 	}
 	s.Elements = append(s.Elements, b.externalElements(n, br)...)
-	s.Elements = append(s.Elements, egressAllowElements(n, br)...)
+	s.Add(egressAllowNetwork(n, br))
 	return s
 }
 

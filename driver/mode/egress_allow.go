@@ -42,15 +42,28 @@ var onLinkPrefixes = []netip.Prefix{
 	netip.MustParsePrefix("224.0.0.0/24"), netip.MustParsePrefix("255.255.255.255/32"), netip.MustParsePrefix("fe80::/10"), netip.MustParsePrefix("ff02::/16"),
 }
 
+// egressAllowNetwork returns the objects of a network with egress_allow. The routing rule keeps the network closed while
+// the firewall is flushed.
+func egressAllowNetwork(n record.Network, br string) datapath.State {
+	if len(n.Options.EgressAllow) == 0 {
+		return datapath.State{}
+	}
+	table := record.RoutingTable(n.ID)
+	return datapath.State{
+		Elements:    egressAllowElements(n, br),
+		Rules:       []datapath.Rule{{Link: br, Table: table, FallsThrough: true}},
+		TableRoutes: filterRoutes(n, table, n.Options.EgressAllow.Nets()),
+		SourceMarks: n.Has(record.IPv4),
+	}
+}
+
 // egressAllowElements returns the nftables set elements for a network with egress_allow.
 func egressAllowElements(n record.Network, br string) []datapath.Element {
-	if len(n.Options.EgressAllow) == 0 {
-		return nil
-	}
 	list := []datapath.Element{{Set: datapath.SetConfined, Link: br}}
 	var direct netipx.IPSetBuilder // the builder merges subnets, because the firewall's set accepts no overlaps
 	for _, s := range n.Subnets {
 		direct.AddPrefix(s.Pool.Masked())
+		list = append(list, datapath.Element{Set: datapath.SetConfinedNet, Net: s.Pool})
 		list = append(list, datapath.Element{Set: datapath.SetConfinedAt, Link: br, Net: record.FamilyOf(s.Pool.Addr()).All(), To: s.Gateway.Addr()})
 	}
 	for _, p := range onLinkPrefixes {

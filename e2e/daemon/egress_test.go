@@ -425,8 +425,8 @@ func (x *internet) forge(name string) (string, int) {
 	return x.command("status", "refused")
 }
 
-// TestEgressClosesAgainAfterRulesetFlush checks that packets that leave while another program has flushed the rules
-// open no path for later packets.
+// TestEgressClosesAgainAfterRulesetFlush checks that packets that leave while another program has removed the firewall
+// and the routing rules open no path for later packets.
 func TestEgressClosesAgainAfterRulesetFlush(t *testing.T) {
 	t.Parallel()
 	x := confinedWorld(t, "site.example")
@@ -476,6 +476,7 @@ func TestEgressClosesAgainAfterRulesetFlush(t *testing.T) {
 	}
 	x.Freeze(t) // Freeze the plugin, so that it cannot restore the rules before a packet is sent.
 	x.Host.Exec("nft", `flush ruleset; table inet other {chain out {type nat hook postrouting priority 100; masquerade;};}`)
+	x.Sh("host", "ip -4 rule del priority 999; ip -6 rule del priority 999")
 	waittest.Until(t, "packets leave without rules", func() bool { return seen() > 0 })
 	x.Thaw(t)
 	x.answers("site.example")

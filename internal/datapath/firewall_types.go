@@ -77,8 +77,9 @@ const (
 	// serves the bridge's containers; see NamesPort.
 	SetConfinedAt Set = "confined_at"
 
-	SetReach     Set = "reach"      // containers on Link, a bridge in SetConfined, reach the subnet Net directly, except addresses of the host
-	SetReachHost Set = "reach_host" // containers on Link, a bridge in SetConfined, reach the single address in Net, even if it is the host's
+	SetConfinedNet Set = "confined_net" // Net is the subnet of a bridge in SetConfined
+	SetReach       Set = "reach"        // containers on Link, a bridge in SetConfined, reach the subnet Net directly, except addresses of the host
+	SetReachHost   Set = "reach_host"   // containers on Link, a bridge in SetConfined, reach the single address in Net, even if it is the host's
 )
 
 // The sets for bridges whose traffic leaves through an egress gateway, which is one of their containers.

@@ -14,6 +14,10 @@ import (
 type Rule struct {
 	Link  string
 	Table uint32
+	// FallsThrough lets the search go on with the host's other rules if the table has no route, or one with Throw.
+	FallsThrough bool
+	// From, unless zero, limits a rule with FallsThrough to packets from this address, and so to one IP family.
+	From netip.Addr
 	// Idle makes a rule that routes nothing. It only tells Owned that Table, which other programs may use too, has
 	// routes of weft's.
 	Idle bool
@@ -39,6 +43,8 @@ type TableRoute struct {
 	Via  netip.Addr // the next hop; zero if the destination is on the link
 	// Metric is set only for routes in MainTable, and ranges from 1 to MaxUserTable.
 	Metric uint32
+	// Throw gives a route without Link the type throw: the table then counts as having no route to the destination.
+	Throw bool
 }
 
 // MainTable is the host's ordinary routing table. The table numbers from 1 to MaxUserTable are for users to choose.
@@ -49,13 +55,13 @@ const (
 
 // Key returns the fields that identify the rule in the kernel.
 func (r Rule) Key() Rule {
-	r.Altered = false
+	r.Altered, r.FallsThrough = false, false
 	return r
 }
 
 // Key returns the fields that identify the route in the kernel.
 func (r TableRoute) Key() TableRoute {
-	return TableRoute{Table: r.Table, To: r.To, Link: r.Link, Metric: r.Metric}
+	return TableRoute{Table: r.Table, To: r.To, Link: r.Link, Metric: r.Metric, Throw: r.Throw}
 }
 
 func (r Rule) String() string {
@@ -66,12 +72,18 @@ func (r Rule) String() string {
 		return fmt.Sprintf("rule add fwmark %#x/%#x lookup %d\nrule add from %s lookup %[3]d", PortTag, TagMask, r.Table, HostLinkNet)
 	case r.Link == "":
 		return fmt.Sprintf("rule add fwmark 0/%#x lookup %d", AcceptMark, r.Table)
+	case r.From.IsValid():
+		return fmt.Sprintf("rule add from %s iif %s fwmark 0/%#x lookup %d", r.From, r.Link, AcceptMark, r.Table)
+	case r.FallsThrough:
+		return fmt.Sprintf("rule add iif %s fwmark 0/%#x lookup %d", r.Link, AcceptMark, r.Table)
 	}
 	return fmt.Sprintf("rule add iif %s fwmark 0/%#x lookup %d\nrule add iif %[1]s fwmark 0/%#[2]x unreachable", r.Link, AcceptMark, r.Table)
 }
 
 func (r TableRoute) String() string {
 	switch {
+	case r.Throw:
+		return fmt.Sprintf("route add throw %s table %d", r.To, r.Table)
 	case r.Link == "":
 		return fmt.Sprintf("route add unreachable %s table %d", r.To, r.Table)
 	case r.Metric != 0:

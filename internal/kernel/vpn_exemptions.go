@@ -31,7 +31,7 @@ func (k *Kernel) exempt(ctx context.Context, s datapath.State, exist bool) {
 	tables := only(s.Rules, ofRoutedNetwork)
 	needsRule := func(e datapath.Element) bool {
 		return e.Set == datapath.SetAttached || e.Set == datapath.SetDivertedNet || e.Set == datapath.SetRoutedNets ||
-			e.Set == datapath.SetProxied && e.Proto == datapath.UDP
+			e.Set == datapath.SetConfinedNet || e.Set == datapath.SetProxied && e.Proto == datapath.UDP
 	}
 	if len(own) == 0 && len(tables) == 0 && !slices.ContainsFunc(s.Elements, needsRule) {
 		return
@@ -104,7 +104,8 @@ func (k *Kernel) writeExemptionsLocked(ctx context.Context, last rtnl.PolicyRout
 		all := k.containerPrefixesLocked()
 		ofFamily := only(all, func(p netip.Prefix) bool { return p.Addr().Is6() == v6 })
 		exempt = append(exempt, ofFamily...)
-		rules := exemptionRules(ofFamily, k.firewall.Prefixes(datapath.SetDivertedNet))
+		allMarked := slices.Concat(k.firewall.Prefixes(datapath.SetDivertedNet), k.firewall.Prefixes(datapath.SetConfinedNet))
+		rules := exemptionRules(ofFamily, allMarked)
 		if v6 && len(all) > 0 {
 			rules = append(rules, proxyReplies)
 			rules = append(rules, udpProxyReplies(k.firewall.ProxiedUDPPorts())...)
@@ -174,13 +175,14 @@ func routedTables(tables []datapath.Rule, v6 bool) (rules []rtnl.Exemption) {
 	return rules
 }
 
-// exemptionRules returns the routing rules for containers' prefixes. diverted has the subnets with an egress gateway.
-// All their replies have the mark, even those to clients in the VPN, so they must not take the default route.
-func exemptionRules(prefixes, diverted []netip.Prefix) (rules []rtnl.Exemption) {
+// exemptionRules returns the routing rules for containers' prefixes. allMarked has the subnets with an egress gateway or
+// egress_allow. All their replies have the mark, even those to clients in the VPN, so they must not take the default
+// route.
+func exemptionRules(prefixes, allMarked []netip.Prefix) (rules []rtnl.Exemption) {
 	for _, p := range prefixes {
 		rules = append(rules,
 			rtnl.Exemption{Net: p, NoDefault: true},
-			rtnl.Exemption{Net: p, Replies: true, NoDefault: slices.Contains(diverted, p)})
+			rtnl.Exemption{Net: p, Replies: true, NoDefault: slices.Contains(allMarked, p)})
 	}
 	return rules
 }

@@ -64,7 +64,7 @@ func (t *Tables) Remove(ctx context.Context, s datapath.State) error {
 }
 
 // Owned adds to s the entries that lead to other hosts: those of its VXLAN devices, and of the
-// bridges with one. It also adds the neighbors of bridges with a Rule.
+// bridges with one. It also adds the neighbors of bridges whose Rule leads to an egress gateway.
 func (t *Tables) Owned(ctx context.Context, s *datapath.State) error {
 	tunnelled := make(map[string]bool, len(s.VXLANs))
 	for _, v := range s.VXLANs {
@@ -76,7 +76,7 @@ func (t *Tables) Owned(ctx context.Context, s *datapath.State) error {
 		s.Forwards = append(s.Forwards, list...)
 	}
 	for _, b := range s.Bridges {
-		if !tunnelled[b.Name] && !slices.ContainsFunc(s.Rules, func(r datapath.Rule) bool { return r.Link == b.Name }) {
+		if !tunnelled[b.Name] && !slices.ContainsFunc(s.Rules, func(r datapath.Rule) bool { return r.Link == b.Name && !r.FallsThrough }) {
 			continue
 		}
 		list, err := t.neighborsOf(ctx, b.Name)

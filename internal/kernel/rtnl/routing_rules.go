@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/vishvananda/netlink/nl"
@@ -16,8 +17,8 @@ import (
 )
 
 // A datapath.Rule is two rules of the kernel for each family, with the same priority: one looks up the table, and the
-// next ends the search. An idle rule, and one without a link, is a single rule. One with PortsOnly has a rule for the
-// tag, and in IPv4 one for the source.
+// next ends the search. An idle rule, one without a link, and one that falls through is a single rule. One with
+// PortsOnly has a rule for the tag, and in IPv4 one for the source.
 //
 // systemd-networkd deletes rules of other programs unless their protocol is "kernel", so the protocol cannot mark a
 // rule as weft's. Instead, weft stores the instance's link group in the bits of the rule's fwmark that the mask
@@ -42,7 +43,10 @@ func ruleParts(r datapath.Rule, family byte) []rulePart {
 		return []rulePart{tagged, lookup}
 	case r.PortsOnly:
 		return []rulePart{tagged}
-	case r.Link == "":
+	case r.From.IsValid() && r.From.Is4() != (family == unix.AF_INET):
+		return nil
+	case r.Link == "" || r.FallsThrough:
+		lookup.hasSource = r.From.IsValid()
 		return []rulePart{lookup}
 	}
 	return []rulePart{lookup, {action: unix.FR_ACT_UNREACHABLE, mask: datapath.AcceptMark}}
@@ -70,14 +74,29 @@ type ruleEntry struct {
 	family                byte
 	priority, table, mark int
 	link                  string
-	inverted              bool      // the rule applies to the packets that do not match
-	exemption             Exemption // set if isExemption
+	from                  netip.Addr // the source address, if the rule has a link
+	inverted              bool       // the rule applies to the packets that do not match
+	exemption             Exemption  // set if isExemption
 }
 
-// rule returns the Rule of which the entry is a part.
+// rule returns the key of the Rule of which the entry is a part.
 func (r ruleEntry) rule() datapath.Rule {
-	return datapath.Rule{Link: r.link, Table: uint32(r.table), Idle: r.action == unix.FR_ACT_NOP, PortsOnly: r.selectsTag() || r.hasSource}
+	portsOnly := r.selectsTag() || r.hasSource && r.link == ""
+	return datapath.Rule{Link: r.link, From: r.from, Table: uint32(r.table), Idle: r.action == unix.FR_ACT_NOP, PortsOnly: portsOnly}
 }
+
+// source returns the source prefix of one of weft's rules that has one.
+func (r ruleEntry) source() netip.Prefix {
+	if r.from.IsValid() {
+		return netip.PrefixFrom(r.from, r.from.BitLen())
+	}
+	return datapath.HostLinkNet
+}
+
+// confinesLink reports whether one of weft's rules limits where the packets of a link go.
+func (r ruleEntry) confinesLink() bool { return r.link != "" && r.action != unix.FR_ACT_NOP }
+
+func (r ruleEntry) endsSearch() bool { return r.action == unix.FR_ACT_UNREACHABLE }
 
 // ofGroup reports whether the rule belongs to the instance with that link group.
 func (r ruleEntry) ofGroup(group uint32) bool {
@@ -94,23 +113,24 @@ func (r ruleEntry) ofWeft() bool {
 type ruleList struct {
 	family   byte
 	all      []ruleEntry
-	mine     map[datapath.Rule][]ruleEntry
-	priority int // the priority that weft's rules should have
-	last     int // the priority that weft's rules would have without the rules of other programs
+	mine     map[datapath.Rule][]ruleEntry // the instance's rules, by Rule.Key
+	priority int                           // the priority that weft's rules should have
+	last     int                           // the priority that weft's rules would have without the rules of other programs
 }
 
 // intact reports whether all parts of a rule are there, once, in their order and at the right priority. A rule for all
 // links must also come after those that confine a link, of any instance: it would lead that link's packets past them.
 func (x ruleList) intact(r datapath.Rule) bool {
-	if r.Link == "" && len(x.mine[r]) > 0 {
-		later := x.all[slices.Index(x.all, x.mine[r][0]):]
+	parts := x.mine[r.Key()]
+	if r.Link == "" && len(parts) > 0 {
+		later := x.all[slices.Index(x.all, parts[0]):]
 		if slices.ContainsFunc(later, func(e ruleEntry) bool {
-			return e.ofWeft() && e.priority == x.priority && e.action == unix.FR_ACT_UNREACHABLE
+			return e.ofWeft() && e.priority == x.priority && e.confinesLink()
 		}) {
 			return false
 		}
 	}
-	return slices.EqualFunc(x.mine[r], ruleParts(r, x.family), func(e ruleEntry, p rulePart) bool { return e.rulePart == p && e.priority == x.priority })
+	return slices.EqualFunc(parts, ruleParts(r, x.family), func(e ruleEntry, p rulePart) bool { return e.rulePart == p && e.priority == x.priority })
 }
 
 // firstPriority returns a priority after the lookup of the table local, and before the rules of other programs that
@@ -186,14 +206,21 @@ func parseRule(msg []byte) (ruleEntry, error) {
 	e := ruleEntry{family: msg[0], rulePart: rulePart{hasSource: msg[2] > 0, action: msg[7]}}
 	e.inverted = nl.DeserializeRtMsg(msg).Flags&unix.FIB_RULE_INVERT != 0
 	numbers := map[uint16]*int{unix.FRA_PRIORITY: &e.priority, unix.FRA_TABLE: &e.table, unix.FRA_FWMARK: &e.mark, unix.FRA_FWMASK: &e.mask}
+	var source netip.Addr
 	err := rtsock.EachAttr(msg[unix.SizeofRtMsg:], func(kind uint16, b []byte) error {
-		if kind == unix.FRA_IIFNAME {
+		switch {
+		case kind == unix.FRA_IIFNAME:
 			e.link = unix.ByteSliceToString(b)
-		} else if n := numbers[kind]; n != nil {
-			return intAttr(b, n)
+		case kind == unix.FRA_SRC:
+			source, _ = netip.AddrFromSlice(b)
+		case numbers[kind] != nil:
+			return intAttr(b, numbers[kind])
 		}
 		return nil
 	})
+	if e.link != "" {
+		e.from = source
+	}
 	if err == nil && e.isExemption() {
 		e.exemption, err = parseExemption(msg, e)
 	}
@@ -210,8 +237,8 @@ func (c *conn) changeRule(kind int, e ruleEntry) error {
 	header := &nl.RtMsg{RtMsg: unix.RtMsg{Family: e.family, Type: e.action}}
 	req.AddData(header)
 	if e.hasSource {
-		header.Src_len = uint8(datapath.HostLinkNet.Bits())
-		req.AddData(nl.NewRtAttr(unix.FRA_SRC, datapath.HostLinkNet.Addr().AsSlice()))
+		header.Src_len = uint8(e.source().Bits())
+		req.AddData(nl.NewRtAttr(unix.FRA_SRC, e.source().Addr().AsSlice()))
 	}
 	req.AddData(nl.NewRtAttr(unix.FRA_PRIORITY, nl.Uint32Attr(uint32(e.priority))))
 	req.AddData(nl.NewRtAttr(unix.FRA_TABLE, nl.Uint32Attr(uint32(e.table))))
@@ -259,8 +286,8 @@ func (l *Links) ensureRules(ctx context.Context, want []datapath.Rule, d *datapa
 // placeRules puts the rules that are not intact after the others of their priority.
 func (l *Links) placeRules(ctx context.Context, lists []ruleList, want []datapath.Rule, d *datapath.Done) error {
 	return each(ctx, want, func(r datapath.Rule) error {
-		if !slices.ContainsFunc(lists, func(x ruleList) bool { return len(x.mine[r]) > 0 }) {
-			if err := tableIsFree(lists, r.Table); err != nil && !r.Idle {
+		if !slices.ContainsFunc(lists, func(x ruleList) bool { return len(x.mine[r.Key()]) > 0 }) {
+			if err := tableIsFree(lists, r); err != nil && !r.Idle {
 				return err
 			}
 			if !l.exists(r.Link) { // if the link exists, this is a repair, and an undo would let its packets bypass the rule
@@ -272,12 +299,12 @@ func (l *Links) placeRules(ctx context.Context, lists []ruleList, want []datapat
 				continue
 			}
 			for _, part := range ruleParts(r, x.family) {
-				e := ruleEntry{family: x.family, rulePart: part, priority: x.priority, table: int(r.Table), link: r.Link}
+				e := ruleEntry{family: x.family, rulePart: part, priority: x.priority, table: int(r.Table), link: r.Link, from: r.From}
 				if err := l.change.changeRule(unix.RTM_NEWRULE, e); err != nil {
 					return fmt.Errorf("add the routing rule of %s: %w", r.Link, err)
 				}
 			}
-			if err := l.deleteRules(x.mine[r]); err != nil {
+			if err := l.deleteRules(x.mine[r.Key()]); err != nil {
 				return err
 			}
 			d.Say("%s: routing rule for table %d at priority %d", cmp.Or(r.Link, "all links"), r.Table, x.priority)
@@ -286,11 +313,16 @@ func (l *Links) placeRules(ctx context.Context, lists []ruleList, want []datapat
 	})
 }
 
-// tableIsFree returns an error if a rule leads to the table.
-func tableIsFree(lists []ruleList, table uint32) error {
+// tableIsFree returns an error if another rule leads to the table of r. The rules for the addresses of one endpoint
+// share a table.
+func tableIsFree(lists []ruleList, r datapath.Rule) error {
+	conflicts := func(e ruleEntry) bool {
+		shares := r.From.IsValid() && e.ofWeft() && e.link == r.Link
+		return uint32(e.table) == r.Table && !e.isExemption() && !shares
+	}
 	for _, x := range lists {
-		if slices.ContainsFunc(x.all, func(e ruleEntry) bool { return uint32(e.table) == table && !e.isExemption() }) {
-			return fmt.Errorf("routing table %d is in use (`ip rule` shows it); create the network again, which chooses another", table)
+		if slices.ContainsFunc(x.all, conflicts) {
+			return fmt.Errorf("routing table %d is in use (`ip rule` shows it); create the network again, which chooses another", r.Table)
 		}
 	}
 	return nil
@@ -330,6 +362,7 @@ func (l *Links) ownedRules(ctx context.Context) (owned []datapath.Rule, err erro
 				continue
 			}
 			seen[r] = true
+			r.FallsThrough = e.confinesLink() && !slices.ContainsFunc(x.mine[r], ruleEntry.endsSearch)
 			r.Altered = slices.ContainsFunc(lists, func(x ruleList) bool { return !x.intact(r) })
 			owned = append(owned, r)
 		}

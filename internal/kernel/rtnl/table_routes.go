@@ -14,8 +14,9 @@ import (
 )
 
 // A route in another table than main belongs to the instance if it has weft's protocol and one of the instance's links.
-// An unreachable route has no link: its metric is the instance's link group. In the main table, the metric
-// distinguishes a table route from a datapath.Route, which has the kernel's default metric: 0 for IPv4, 1024 for IPv6.
+// A route of the type unreachable or throw has no link: its metric is the instance's link group. In the main table, the
+// metric distinguishes a table route from a datapath.Route, which has the kernel's default metric: 0 for IPv4, 1024 for
+// IPv6.
 
 // tableRoute returns r in the library's form.
 func (l *Links) tableRoute(r datapath.TableRoute) (_ *netlink.Route, err error) {
@@ -23,6 +24,9 @@ func (l *Links) tableRoute(r datapath.TableRoute) (_ *netlink.Route, err error) 
 		Dst: &net.IPNet{IP: r.To.Addr().AsSlice(), Mask: net.CIDRMask(r.To.Bits(), r.To.Addr().BitLen())}}
 	if r.Link == "" {
 		out.Type, out.Priority = unix.RTN_UNREACHABLE, int(l.change.group)
+		if r.Throw {
+			out.Type = unix.RTN_THROW
+		}
 		return out, nil
 	}
 	if r.Via.IsValid() {
@@ -122,7 +126,8 @@ func (l *Links) tableRoutesIn(list []RouteEntry, at func(int) (Link, error)) (ow
 		}
 		switch {
 		case e.Table == unix.RT_TABLE_MAIN && (e.Metric == 0 || e.Metric > datapath.MaxUserTable):
-		case e.Type == unix.RTN_UNREACHABLE && uint32(e.Metric) == l.dumps.group:
+		case (e.Type == unix.RTN_UNREACHABLE || e.Type == unix.RTN_THROW) && uint32(e.Metric) == l.dumps.group:
+			r.Throw = e.Type == unix.RTN_THROW
 			owned = append(owned, r)
 		case e.Type == unix.RTN_UNICAST && len(e.Hops) == 1:
 			if link, err := at(e.Hops[0].Link); err == nil && link.Ours() {

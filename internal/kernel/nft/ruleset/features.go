@@ -81,7 +81,9 @@ var featureTable = [featureCount]struct {
 	}},
 	{featureNoDefaultRoute, "no_default_route", []datapath.Set{datapath.SetNoDefaultRoute, datapath.SetHasRoute}},
 	{featureDNS, "dns", []datapath.Set{datapath.SetDNS}},
-	{featureEgressAllow, "egress_allow", []datapath.Set{datapath.SetConfined, datapath.SetConfinedAt, datapath.SetReach, datapath.SetReachHost}},
+	{featureEgressAllow, "egress_allow", []datapath.Set{
+		datapath.SetConfined, datapath.SetConfinedAt, datapath.SetConfinedNet, datapath.SetReach, datapath.SetReachHost,
+	}},
 	{featureEgressGateway, "egress_gateway", []datapath.Set{datapath.SetDiverted, datapath.SetDivertedNet}},
 	{featureHostVPN, "host_vpn", []datapath.Set{SetExempt}},
 	{featurePriority, "priority", []datapath.Set{datapath.SetPriority}},

@@ -20,6 +20,9 @@ import (
 // other. Packets without a connection are not translated; of these, only neighbor discovery passes. A connection that
 // is older than the rules, such as one made while another program had removed them, must have an allowed destination
 // too.
+//
+// A routing rule makes all other destinations unreachable, and holds without a firewall. Replies to clients need a mark
+// to pass it.
 func egressAllow() []Rule {
 	icmp, icmp6 := isByte(l4proto, unix.IPPROTO_ICMP), isByte(l4proto, unix.IPPROTO_ICMPV6)
 	rs := []Rule{
@@ -50,11 +53,13 @@ func egressAllow() []Rule {
 		in("confined_nat", icmp, toLink(), verdict(expr.VerdictAccept)),
 		in("confined_nat", icmp6, toLink(), verdict(expr.VerdictAccept)),
 		in("confined_nat", counter(), drop()),
+		// Mark packets to containers under egress_allow, because reverse path filtering looks up the route of a reply.
+		in("translated", family(false), isIn("confined_net4", daddr(false)), setAcceptMark()),
 		// Check all packets of containers under egress_allow.
 		in("translated", isIn("confined", iif), goTo("confined_sent")),
-		// Accept replies to clients.
-		in("confined_sent", isReply(), verdict(expr.VerdictAccept)),
 		in("confined_sent", toHost(), verdict(expr.VerdictAccept)), // the chain confined_input decides
+		// Accept replies to clients, and exempt them from the routing rule.
+		in("confined_sent", isReply(), setAcceptMark(), verdict(expr.VerdictAccept)),
 		in("confined_sent", counter(), drop()),
 		in("stateless", icmp6, toHost(), verdict(expr.VerdictAccept)),
 		in("stateless", family(true), icmp6, isIn("reach6", daddr(true), iif), verdict(expr.VerdictAccept)),

@@ -133,6 +133,7 @@ func setDefs() []Set {
 			Set{Set: datapath.SetDirect, v6: v6, Key: []field{fieldHost, fieldPort}, data: []field{fieldTo}},
 			Set{Set: datapath.SetDirectPort, v6: v6, Key: []field{fieldHost, fieldPort}, data: []field{fieldToPort}},
 			Set{Set: datapath.SetConfinedAt, v6: v6, Key: []field{fieldLink}, data: []field{fieldTo}},
+			Set{Set: datapath.SetConfinedNet, v6: v6, Key: []field{fieldSubnet}},
 			Set{Set: datapath.SetDNS, v6: v6, Key: []field{fieldLink, fieldHost}},
 			Set{Set: datapath.SetReach, v6: v6, Key: []field{fieldSubnet, fieldLink}},
 			Set{Set: datapath.SetReachHost, v6: v6, Key: []field{fieldLink, fieldHost}},
