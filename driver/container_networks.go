@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/mode"
-	"github.com/weftnet/weft/internal/datapath"
 )
 
 // The endpoints of one container, called siblings, depend on each other. A container replies through its default route,
@@ -105,6 +104,7 @@ func (d *Driver) findSiblings() {
 		for _, e := range n.endpoints {
 			e.siblingLANs, e.siblingAddrs = d.siblingNetworksLocked(n, e)
 			e.sharedSubnets = d.sharedSubnetsLocked(n, e)
+			e.privateOnly = d.isPrivateOnlyLocked(n, e)
 		}
 	}
 }
@@ -112,6 +112,14 @@ func (d *Driver) findSiblings() {
 // updateSiblings updates the firewall elements of a sandbox's endpoints after the container was connected to a network,
 // disconnected from one, or published its first port. No lock is held.
 func (d *Driver) updateSiblings(ctx context.Context, sandbox string) {
+	if err := d.tryUpdateSiblings(ctx, sandbox); err != nil { // The next reconciliation retries the update.
+		d.log.WithField("sandbox", sandbox).WithError(err).
+			Warn("could not update the firewall for the container's other networks; some clients may get no reply")
+	}
+}
+
+// tryUpdateSiblings is updateSiblings, but returns the errors. No lock is held.
+func (d *Driver) tryUpdateSiblings(ctx context.Context, sandbox string) (err error) {
 	type place struct{ network, endpoint string }
 	var others []place
 	d.mu.Lock()
@@ -120,25 +128,30 @@ func (d *Driver) updateSiblings(ctx context.Context, sandbox string) {
 		if n == nil {
 			continue
 		}
-		lans, addrs := d.siblingNetworksLocked(n, e)
-		if !slices.Equal(e.siblingLANs, lans) || !slices.Equal(e.siblingAddrs, addrs) || !slices.Equal(e.sharedSubnets, d.sharedSubnetsLocked(n, e)) {
+		if !d.matchesSiblingsLocked(n, e) {
 			others = append(others, place{e.rec.Network, e.rec.ID})
 		}
 	}
 	d.mu.Unlock()
+	update := func(n *network, e *endpoint) error { return d.updateFromSiblingsLocked(ctx, n, e) }
 	for _, o := range others {
-		err := d.withEndpointIfAny(o.network, o.endpoint, func(n *network, e *endpoint) error { return d.updateFromSiblingsLocked(ctx, n, e) })
-		if err != nil { // The next reconciliation retries the update.
-			d.log.WithField("network", o.network).WithField("endpoint", o.endpoint).WithError(err).
-				Warn("could not update the firewall for the container's other networks; some clients may get no reply")
-		}
+		err = join(err, d.withEndpointIfAny(o.network, o.endpoint, update))
 	}
+	return err
 }
 
-// updateFromSiblingsLocked updates the endpoint's firewall elements to match its siblings' LANs and addresses.
+// matchesSiblingsLocked reports whether what the endpoint knows of its siblings is up to date.
+// The caller holds d.mu.
+func (d *Driver) matchesSiblingsLocked(n *network, e *endpoint) bool {
+	lans, addrs := d.siblingNetworksLocked(n, e)
+	return slices.Equal(e.siblingLANs, lans) && slices.Equal(e.siblingAddrs, addrs) &&
+		slices.Equal(e.sharedSubnets, d.sharedSubnetsLocked(n, e)) && e.privateOnly == d.isPrivateOnlyLocked(n, e)
+}
+
+// updateFromSiblingsLocked updates the endpoint's firewall elements and routing rules to match its siblings.
 // The caller holds e.mu.
 func (d *Driver) updateFromSiblingsLocked(ctx context.Context, n *network, e *endpoint) error {
-	before := d.endpointStateLocked(n, e).Elements
+	before := d.endpointStateLocked(n, e)
 	if rec := e.rec; rec.Sandbox != e.sandbox && !rec.Left { // The sandbox is stored only now, because it was not worth a write earlier.
 		rec.Sandbox = e.sandbox
 		if err := d.saveEndpointLocked(ctx, e, rec); err != nil {
@@ -148,14 +161,15 @@ func (d *Driver) updateFromSiblingsLocked(ctx context.Context, n *network, e *en
 	d.mu.Lock()
 	e.siblingLANs, e.siblingAddrs = d.siblingNetworksLocked(n, e)
 	e.sharedSubnets = d.sharedSubnetsLocked(n, e)
-	after := d.endpointStateLocked(n, e).Elements
+	e.privateOnly = d.isPrivateOnlyLocked(n, e)
+	after := d.endpointStateLocked(n, e)
 	d.mu.Unlock()
 	// An nftables interval set accepts no overlaps, so remove the old elements before adding the new ones.
-	dropped := datapath.State{Elements: before}.Without(datapath.State{Elements: after})
-	if err := d.removeAny(ctx, dropped); err != nil {
+	if err := d.removeAny(ctx, before.Without(after)); err != nil {
 		return err
 	}
-	fresh := datapath.State{Elements: after}.Without(datapath.State{Elements: before})
+	fresh := after.Without(before)
+	fresh.SourceMarks = after.SourceMarks && !before.SourceMarks
 	return d.ensureAny(ctx, fresh)
 }
 

@@ -18,10 +18,12 @@ import (
 // Upstream: Docker 20.10.24, 26.1.5: daemon/network.go, buildCreateEndpointOptions.
 func (d *Driver) noteOwnDNS(n *network, req plugin.CreateEndpointRequest) {
 	servers, _ := req.Options[plugin.OptionDNSServers].([]any)
+	_, complete := req.Options[plugin.OptionPortMap] // Older engines omit the servers whenever they omit the port map.
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if e := n.endpoints[req.EndpointID]; e != nil {
 		e.ownDNS = len(servers) > 0
+		e.hostDNS = complete && !e.ownDNS
 	}
 }
 

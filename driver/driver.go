@@ -163,6 +163,8 @@ type network struct {
 	inactive atomic.Bool
 	// poolUser is set if the engine has said that the pools are from weft's IPAM; ownIPAM is inferred from the subnet.
 	poolUser atomic.Bool
+	// requiresOwnDNS is set if containers with a further network need --dns; see policy_egress_bypass.go.
+	requiresOwnDNS atomic.Bool
 
 	// mu guards this group. Writers hold it for writing, and Driver.mu, so readers need either. Except for router,
 	// writers also hold Driver.change, which is then enough for readers too.
@@ -234,6 +236,8 @@ type endpoint struct {
 	siblingLANs []netip.Prefix
 	// siblingAddrs has the addresses that the container has on other networks.
 	siblingAddrs []netip.Addr
+	// privateOnly is set if the container is behind the egress gateway of another network; see policy_egress_bypass.go.
+	privateOnly bool
 	// sharedSubnets has the subnets of the container's other bridges.
 	sharedSubnets []sharedSubnet
 	// gateway is set if the container got another IPv4 gateway than that of the network's record.
@@ -254,6 +258,8 @@ type endpoint struct {
 	handover portHandover
 	// ownDNS is set if the container has --dns. It is false after a restart of the plugin; see dns_default_route.go.
 	ownDNS bool
+	// hostDNS is set if the container is known to have no --dns. It is false after a restart of the plugin.
+	hostDNS bool
 	// phase says whether the container may be connecting to a further network; see ports_precheck.go.
 	phase connectPhase
 	// unknownToEngine is set if the engine may no longer know the endpoint. portsToMove has the ports that wait to move
@@ -326,6 +332,9 @@ func (d *Driver) endpointStateLocked(n *network, e *endpoint) datapath.State {
 		n.table.Load().Container(e.policyContainerLocked(true)))
 	if !n.traits.Parent {
 		s.Elements = append(s.Elements, mode.SiblingSources(n.rec, e.rec, e.siblingAddrs)...)
+	}
+	if e.privateOnly {
+		s.Add(mode.PrivateOnly(n.rec, e.rec, s.Veths[0].Master, e.siblingAddrs))
 	}
 	if e.rec.Left {
 		return stateAfterLeave(s)

@@ -351,6 +351,9 @@ func (r *rig) synced() {
 		if n.poolUser.Load() {
 			want[poolUserPrefix+n.id] = "true"
 		}
+		if n.requiresOwnDNS.Load() {
+			want[ownDNSPrefix+n.id] = "true"
+		}
 		if n.router.Version != 0 {
 			want[routerPrefix+n.id] = text(n.router)
 		}

@@ -46,6 +46,14 @@ var networkSideRecords = []networkSideRecord{
 		mayExist: func(_ *Driver, n *network) bool { return n.poolUser.Load() },
 	},
 	{
+		prefix: ownDNSPrefix,
+		decode: func(n *network, _ store.Record) error {
+			n.requiresOwnDNS.Store(true)
+			return nil
+		},
+		mayExist: func(_ *Driver, n *network) bool { return n.rec.Options.Via.Set() },
+	},
+	{
 		prefix:   parentPrefix,
 		decode:   func(n *network, r store.Record) error { return store.Decode(r.Key, r.Value, &n.parentID) },
 		mayExist: func(d *Driver, n *network) bool { return n.traits.Parent && d.links != nil },

@@ -105,6 +105,7 @@ func (d *Driver) statusFromMemory() status.Status {
 			es.PublishedFor = d.savedPorts.NameOf(e.rec)
 			es.DNSAfterRestart = dnsAfterRestartLocked(n, e)
 			es.ClosedPorts = d.closedPortsLocked(e)
+			es.PrivateOnly = e.privateOnly
 			es.WithheldPorts = d.blockedPortsLocked(portNetworks, e)
 			if e.holdsLocked() { // An endpoint that has left or lost its link has no routes, and waits for none.
 				es.Announcement = rec.Announcement(n.rec.Options)

@@ -51,17 +51,23 @@ func (d *Driver) handleJoin(ctx context.Context, req plugin.JoinRequest) (plugin
 	if err == nil && d.servesPortsBetter(n, req.EndpointID) {
 		err = d.takeOverPorts(ctx, req.NetworkID, req.EndpointID, portMap)
 	}
-	if err == nil {
-		d.updateSiblings(ctx, req.SandboxKey)
-		d.shareAdded(ctx, req.SandboxKey)
+	if err != nil {
+		return resp, err
 	}
-	return resp, err
+	if err := d.updateSiblingsAtJoin(ctx, req.SandboxKey); err != nil {
+		return plugin.JoinResponse{}, err
+	}
+	d.shareAdded(ctx, req.SandboxKey)
+	return resp, nil
 }
 
 // joinEndpointLocked makes the changes of Join in the store and the kernel.
 // The caller holds e.mu.
 func (d *Driver) joinEndpointLocked(ctx context.Context, n *network, e *endpoint, sandbox string, portMap publish.Map) error {
 	if err := d.checkEgressLoopLocked(n, e, sandbox); err != nil {
+		return err
+	}
+	if err := d.checkHostDNSLocked(n, e, sandbox); err != nil {
 		return err
 	}
 	if err := d.checkNotOnOverlappingNetwork(n, sandbox); err != nil {
@@ -211,7 +217,7 @@ func (d *Driver) leaveLocked(ctx context.Context, n *network, e *endpoint) error
 	rec := recordAfterLeave(e.rec)
 	d.mu.Lock()
 	e.joined, e.linkLost, e.siblingLANs, e.siblingAddrs = false, false, nil, nil
-	e.sharedSubnets = nil
+	e.sharedSubnets, e.privateOnly = nil, false
 	e.loaded = false // The engine is about to call DeleteEndpoint.
 	d.mu.Unlock()
 	err := d.commitEndpointLocked(ctx, e, rec)

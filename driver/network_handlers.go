@@ -44,6 +44,7 @@ func (d *Driver) handleCreateNetwork(ctx context.Context, req wire.CreateNetwork
 // createFromRequest parses the request, chooses the parent and the gateways, consults the LAN and the cluster, and
 // creates the network.
 func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRequest) error {
+	isNew := d.isNewNetwork(req)
 	n, err := d.defineNetwork(ctx, req)
 	if err != nil {
 		return err
@@ -68,6 +69,9 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	}
 	d.noteCreatedSwarmNetwork(ctx, req)
 	d.notePoolUser(ctx, req)
+	if isNew {
+		d.requireOwnDNS(ctx, n)
+	}
 	d.warnOfAccidentalAnycast(n)
 	if d.hasOverlappingNetwork(n.ID) {
 		d.updateAllSiblings(ctx)

@@ -114,13 +114,13 @@ func (h leakHost) wantOnly(when string, ns *netnstest.NS, link string, open, clo
 }
 
 // listen accepts TCP connections in a namespace.
-func (h leakHost) listen(ns *netnstest.NS, at string) {
+func (h leakHost) listen(ns *netnstest.NS, at string) (l net.Listener) {
 	h.t.Helper()
-	var l net.Listener
 	var err error
 	ns.Do(func() { l, err = net.Listen("tcp", at) })
 	h.check("listen", err)
 	h.t.Cleanup(func() { _ = l.Close() })
+	return l
 }
 
 func (h leakHost) wantConnection(ns *netnstest.NS, from, to string) {
@@ -139,10 +139,10 @@ func (h leakHost) wantPublishedPort() {
 	}
 }
 
-func (h leakHost) wantNoRoutingFilter() {
+func (h leakHost) wantTableUnused(table uint32) {
 	h.t.Helper()
 	left := h.host.Exec("sh", "-c", "ip rule; ip -6 rule; ip route show table all")
-	if strings.Contains(left, "throw") || strings.Contains(left, "lookup 1") || strings.Contains(left, "lookup 2") {
+	if strings.Contains(left, fmt.Sprint(table)) {
 		h.t.Errorf("rules or routes are left:\n%s", left)
 	}
 }
@@ -183,7 +183,7 @@ func TestEgressAllowLeaksNothingWhileFirewallIsFlushed(t *testing.T) {
 
 	_, err := h.d.handleDeleteNetwork(t.Context(), wire.DeleteNetworkRequest{NetworkID: net1})
 	h.ok("DeleteNetwork", err)
-	h.wantNoRoutingFilter()
+	h.wantTableUnused(record.RoutingTable(net1))
 }
 
 // The marks that exempt replies from the routing rule must not lead them out of a VPN through which the client came.

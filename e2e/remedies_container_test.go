@@ -239,9 +239,9 @@ var projectCases = []remedyCase{
 	{
 		finding: "way-out-bypassed",
 		setUp:   startsVPNProject,
-		fault:   shell("docker network connect shop_outside web; ! weft doctor | grep 'internal: true'"), // That would cut off vpn.
-		says:    []string{"from service web in its Compose file"},
-		types:   []string{"docker network disconnect shop_outside web"},
+		fault:   shell("docker network connect bridge web"),
+		says:    []string{"which weft cannot filter", "from service web in its Compose file"},
+		types:   []string{"docker network disconnect bridge web"},
 	},
 	{
 		finding: "group-missing",

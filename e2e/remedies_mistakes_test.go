@@ -13,7 +13,7 @@ var mistakeRemedies = []remedySite{{name: "mistakes", start: readmeSite, cases: 
 
 var (
 	// startsNamedGateway has a network whose option egress names its gateway.
-	startsNamedGateway = inOrder(needsNamesFromDocker, shell(`network outside; network private -o egress=container:vpn
+	startsNamedGateway = inOrder(needsNamesFromDocker, shell(`docker network create outside; network private -o egress=container:vpn
 		docker create --name vpn --network outside --sysctl net.ipv4.ip_forward=1 nginx
 		docker network connect private vpn; docker start vpn; start web --network private`))
 	renamesGateway = shell("docker rename vpn gluetun; docker restart gluetun")

@@ -82,19 +82,13 @@ func egressAllowElements(n record.Network, br string) []datapath.Element {
 	return list
 }
 
-// private has the ranges that a container's other networks usually use.
-var private = []netip.Prefix{
-	netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("172.16.0.0/12"),
-	netip.MustParsePrefix("192.168.0.0/16"), netip.MustParsePrefix("fc00::/7"),
-}
-
 // Unrouted returns the private subnets that get no route in containers without a default route. The engine refuses to
 // connect a container to another network if a route already leads to that network's subnet. The list is empty for a
 // family without NAT, because replies to clients on a LAN need these routes.
 //
 // Upstream: Docker 29.6.0: daemon/libnetwork/osl/interface_linux.go, checkRouteConflict.
 func Unrouted(n record.Network) (list []netip.Prefix) {
-	for _, p := range private {
+	for _, p := range datapath.PrivateNets {
 		if n.Options.NoDefaultRoute() && n.Options.Gateway(record.FamilyOf(p.Addr())) == record.GatewayNAT {
 			list = append(list, p)
 		}

@@ -96,10 +96,10 @@ func (n Network) GaveNoDefaultRoute(e Endpoint) bool {
 	return n.Options.NoDefaultRoute() || e.NoDefaultRoute
 }
 
-// RoutingTable returns the number of a network's own routing table. The number is a hash between 2^30 and 2^31, far
-// above the tables that people choose.
-func RoutingTable(network string) uint32 {
+// RoutingTable returns the number of the routing table that belongs to the ID of a network or an endpoint. The number is
+// a hash between 2^30 and 2^31, far above the tables that people choose.
+func RoutingTable(id string) uint32 {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(network)) // writing to a hash never fails
+	_, _ = h.Write([]byte(id)) // writing to a hash never fails
 	return 1<<30 | h.Sum32()>>2
 }

@@ -160,6 +160,9 @@ type Endpoint struct {
 	AllowedAddrs []netip.Prefix `json:"allowedAddresses,omitempty"`
 	// WayOut is set if this container is the network's egress gateway.
 	WayOut bool `json:"wayOut,omitempty"`
+	// PrivateOnly is set if the container reaches only private addresses through this network, because it is behind the
+	// egress gateway of another one.
+	PrivateOnly bool `json:"privateOnly,omitempty"`
 	// Announcement is set on a routed network: announced, drained, or waiting (to start, or to be healthy).
 	Announcement string `json:"announcement,omitempty"`
 	// Rates has the endpoint's options for rate limits and packet marking.

@@ -80,7 +80,7 @@ func (x names) part(s datapath.State, want bool) datapath.State {
 			nextHop := slices.ContainsFunc(s.TableRoutes, func(r datapath.TableRoute) bool { return r.Via == n.Addr })
 			return (x.links[n.Link] && (!nextHop || !x.unrecorded.have(n.Addr))) == want
 		}),
-		Rules: filter(s.Rules, func(r datapath.Rule) bool { return x.links[r.Link] == want }),
+		Rules: filter(s.Rules, func(r datapath.Rule) bool { return (x.links[r.Link] && !x.unrecorded.have(r.From)) == want }),
 		TableRoutes: filter(s.TableRoutes, func(r datapath.TableRoute) bool {
 			unrecorded := x.unrecorded.have(r.Via) || toContainer(r) && x.unrecorded.have(r.To.Addr())
 			return ((x.tables[r.Table] || x.links[r.Link]) && !unrecorded) == want

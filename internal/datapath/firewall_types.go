@@ -88,6 +88,18 @@ const (
 	SetDivertedNet Set = "diverted_net" // Net is the subnet of a bridge with an egress gateway
 )
 
+// The sets for the further networks of containers behind an egress gateway. Through these, they reach only PrivateNets.
+const (
+	SetPrivateOnly   Set = "private_only"    // Net is an address of such a container, and Link the bridge of a further network
+	SetPrivateOnlyAt Set = "private_only_at" // Net is such a container's IPv4 address on a further network that the host routes
+)
+
+// PrivateNets are the private address ranges (RFC 1918, RFC 4193), and that of carrier-grade NAT (RFC 6598).
+var PrivateNets = []netip.Prefix{
+	netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("172.16.0.0/12"),
+	netip.MustParsePrefix("192.168.0.0/16"), netip.MustParsePrefix("fc00::/7"),
+}
+
 // SetLANSource (Link, Net, To) maps a host sub-interface and an endpoint behind it to the host's address in the
 // endpoint's subnet. Containers on the host's bridges reach the endpoint from that address.
 const SetLANSource Set = "lan_source"

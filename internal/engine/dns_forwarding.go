@@ -39,6 +39,12 @@ func (e *Engine) WithholdsDNS() bool {
 // Upstream: Docker 26.1.3: libnetwork/resolver.go, forwardExtDNS.
 func (e *Engine) ForwardsDNS() bool { return e.isAtLeast(26, 1, 3) }
 
+// ResolvesFromHost reports whether the engine queries all DNS servers of the host from the host's namespace, for
+// containers that have a default route and no --dns. Earlier engines do so only for servers at a loopback address.
+//
+// Upstream: Docker 28.5.2: libnetwork/internal/resolvconf/resolvconf.go, TransformForIntNS.
+func (e *Engine) ResolvesFromHost() bool { return e.isAtLeast(28, 0, 0) }
+
 // isAtLeast reports whether the engine has this version or a later one.
 func (e *Engine) isAtLeast(major, minor, patch int) bool {
 	own := make([]int, 3)

@@ -136,15 +136,20 @@ func (s *Site) DownAndUp(t *testing.T) {
 }
 
 // AddSecondNetworks connects the first container of each case to an ordinary network, and the second to an internal one.
+// Behind an egress gateway, it is the other way round, because an ordinary network takes --dns there.
 func (s *Site) AddSecondNetworks(t *testing.T) {
 	t.Helper()
 	s.engine.WeftNetwork(t, proxyNetwork, "--ipv6")
 	s.engine.WeftNetwork(t, vaultNetwork, "--ipv6", "--internal")
 	s.engine.Run(t, proxyNetwork, "--network", proxyNetwork)
 	for _, c := range s.containers {
-		network := proxyNetwork
-		if c.ownDNS {
-			network = vaultNetwork
+		behindGateway := len(c.holdsOnSecondNetwork) > 0
+		if behindGateway && !c.ownDNS {
+			s.engine.Refuses(t, []string{"--dns"}, "network", "connect", proxyNetwork, c.name)
+		}
+		network := vaultNetwork
+		if c.ownDNS == behindGateway {
+			network = proxyNetwork
 		}
 		s.engine.Must(t, "network", "connect", network, c.name)
 	}

@@ -35,6 +35,7 @@ const (
 	featureDNS
 	featureEgressAllow
 	featureEgressGateway
+	featurePrivateOnly
 	featureHostVPN
 	featurePriority
 	featureGuard
@@ -85,6 +86,7 @@ var featureTable = [featureCount]struct {
 		datapath.SetConfined, datapath.SetConfinedAt, datapath.SetConfinedNet, datapath.SetReach, datapath.SetReachHost,
 	}},
 	{featureEgressGateway, "egress_gateway", []datapath.Set{datapath.SetDiverted, datapath.SetDivertedNet}},
+	{featurePrivateOnly, "private_only", []datapath.Set{datapath.SetPrivateOnly, datapath.SetPrivateOnlyAt}},
 	{featureHostVPN, "host_vpn", []datapath.Set{SetExempt}},
 	{featurePriority, "priority", []datapath.Set{datapath.SetPriority}},
 	{featureGuard, "guard", []datapath.Set{SetGuard, SetLifted, SetYielding}},

@@ -116,6 +116,10 @@ func chains(t *nftables.Table) []*nftables.Chain {
 		"diverted_forward",
 		// Chain diverted_input filters packets from a bridge with an egress gateway to this host.
 		"diverted_input",
+		// Chain private_forward filters what a container behind an egress gateway sends through a further network.
+		"private_forward",
+		// Chain private_input filters what such a container sends to this host through a further network.
+		"private_input",
 		// Chain name_response filters the host's mDNS and LLMNR responses on a host sub-interface.
 		"name_response",
 		// Chain ok accepts a packet and marks it, so that weft's rule in the FORWARD chain of iptables accepts it too.

@@ -115,6 +115,7 @@ func setDefs() []Set {
 			Set{Set: datapath.SetTrusted, v6: v6, Key: []field{fieldLink, fieldHost, fieldProto, fieldPort}},
 			Set{Set: datapath.SetMasquerade, v6: v6, Key: []field{fieldSubnet}},
 			Set{Set: datapath.SetDivertedNet, v6: v6, Key: []field{fieldSubnet}},
+			Set{Set: datapath.SetPrivateOnly, v6: v6, Key: []field{fieldLink, fieldHost}},
 			Set{Set: SetExempt, v6: v6, Key: []field{fieldSubnet}},
 			Set{Set: datapath.SetSNAT, v6: v6, Key: []field{fieldSubnet}, data: []field{fieldTo}},
 			Set{Set: datapath.SetHairpin, v6: v6, Key: []field{fieldSubnet, fieldLink}},
@@ -150,6 +151,7 @@ func setDefs() []Set {
 	// The proxied sets exist only for IPv6, because DNAT serves all IPv4 ports.
 	defs = append(defs,
 		Set{Set: datapath.SetLANEndpoints, Key: []field{fieldHost}},
+		Set{Set: datapath.SetPrivateOnlyAt, Key: []field{fieldHost}},
 		Set{Set: datapath.SetHairpinAs, Key: []field{fieldLink}, data: []field{fieldTo}},
 		Set{Set: datapath.SetProxied, v6: true, Key: []field{fieldHost, fieldProto, fieldPort}},
 		Set{Set: datapath.SetProxied, v6: true, any: true, Key: []field{fieldProto, fieldPort}},

@@ -51,6 +51,7 @@ func New(name string, support Support) (*Tables, error) {
 		onlyWith(featureOverlay, fromMembers()),
 		onlyWith(featureHostVPN, hostVPN()),
 		onlyWith(featureEgressGateway, egressContainer()),
+		onlyWith(featurePrivateOnly, privateOnly()),
 		unrouted(),
 		onlyWith(featurePortsOnly, portsOnly()),
 		hostFirewall(support),

@@ -46,7 +46,7 @@ func (w *pathCheck) checks() []func() {
 	return []func(){
 		w.checkRunning, w.checkOverlap, w.checkHostToTenant, w.checkMACFilter, w.checkArrival, w.checkCommonNetwork,
 		w.checkLANToBridge, w.checkSLAAC, w.checkAdvertisedAddress, w.checkHostAddress, w.checkSender, w.checkHostLinks,
-		w.checkEgress, w.checkGateway, w.checkGatewayFlows, w.checkIsolation, w.checkHostRoutes,
+		w.checkPrivateOnly, w.checkEgress, w.checkGateway, w.checkGatewayFlows, w.checkIsolation, w.checkHostRoutes,
 		w.checkRemoteHost, w.checkNextHop, w.checkReceiver, w.checkDirectReply,
 		func() { w.checkFirewall(false) }, func() { w.checkForwarding(false) }, w.checkListener,
 		w.checkReturnRoute, func() { w.checkFirewall(true) }, func() { w.checkForwarding(true) },

@@ -155,7 +155,11 @@ func TestExplainDerivesVerdictFromFacts(t *testing.T) {
 				{Family: "ip", Table: "filter", Chain: "DOCKER-ISOLATION-STAGE-2", Rule: 1, Dropped: true},
 			}}
 		}, "filtered Docker", "dropped by Docker, not by weft: rule 1 of chain DOCKER-ISOLATION-STAGE-2"},
-		"no egress gateway":               {func(f *Facts) { throughVPN(f); f.WayOut = Side{} }, "no-way-out blue", "egress=group:vpn"},
+		"no egress gateway": {func(f *Facts) { throughVPN(f); f.WayOut = Side{} }, "no-way-out blue", "egress=group:vpn"},
+		"past the gateway": {func(f *Facts) {
+			f.To, f.Outcome = Side{Kind: Address, Name: far.String(), Addr: far}, nettrace.Silent
+			f.Endpoints = []status.Endpoint{{ID: f.From.Endpoints[0].ID, PrivateOnly: true}}
+		}, "no-way-out blue", "reaches no public address through network blue"},
 		"the gateway is no router":        {func(f *Facts) { throughVPN(f); f.WayOut.View.Forwards = false }, "not-forwarded vpn", "net.ipv4.ip_forward is 0"},
 		"the gateway has no route":        {func(f *Facts) { throughVPN(f, "arrived") }, "not-forwarded vpn", "no route to 192.0.2.9"},
 		"the gateway has iptables-legacy": {func(f *Facts) { throughVPN(f, "arrived", "forwarding") }, "not-forwarded vpn", "iptables-legacy"},

@@ -111,9 +111,9 @@ var containerKinds = map[Code]Kind{
 		Do:      "write the policy into the network's options",
 	},
 	WayOutBypassed: {
-		Severity: Warning, Title: "a container can bypass its egress gateway", From: []Code{WayOutMissing},
-		Follows: "it may reach the LAN and the internet past the tunnel, and Docker may resolve its names from the host",
-		Do:      "disconnect it from the other network, or create that network with --internal",
+		Severity: Error, Title: "a container can bypass its egress gateway", From: []Code{WayOutMissing},
+		Follows: "its packets or its DNS queries may leave past the tunnel",
+		Do:      "disconnect it from the other network, or make that a bridge network of weft's, and give the container --dns",
 	},
 	DNSStillOpen: {
 		Severity: Warning, Title: "a container started before its policy let nothing leave",

@@ -43,6 +43,8 @@ type Facts struct {
 	Firewall func() *rulediff.Firewall
 	// VPNBypasses has the hosts that plain overlay networks reach past their VPN. It is empty like Status.
 	VPNBypasses []VPNBypass
+	// WithoutDNS has the IDs of the containers that are behind an egress gateway and have no --dns.
+	WithoutDNS map[string]bool
 }
 
 // Read collects the facts, except for the version numbers. After an error, the result has all that could be read.
@@ -52,11 +54,12 @@ func Read(ctx context.Context, client engine.Client, plugin *engine.Managed) (Fa
 	f.Settings = current
 	engineErr := f.readEngine(ctx, client, plugin.Name)
 	pluginErr := f.readPlugin(ctx, plugin)
+	dnsErr := f.readOwnDNS(ctx)
 	topology, linksErr := hostinfo.ReadTopology(ctx, "/sys")
 	f.Links = topology.Links
 	f.Firewall = sync.OnceValue(func() *rulediff.Firewall { return rulediff.Parse(hostrules.Read(ctx, true).Listings) })
 	routesErr := f.readVPNBypasses(ctx)
-	return f, errors.Join(settingsErr, engineErr, pluginErr, linksErr, routesErr)
+	return f, errors.Join(settingsErr, engineErr, pluginErr, dnsErr, linksErr, routesErr)
 }
 
 func (f *Facts) readEngine(ctx context.Context, client engine.Client, pluginName string) error {

@@ -26,6 +26,7 @@ var checks = []check{
 	{"1.3.0", tunnelsPastVPN},
 	{"1.3.0", clusterWithoutPassword},
 	{"1.3.0", swarmEncryptionWithoutPassword},
+	{"1.3.0", furtherNetworksBehindGateways},
 }
 
 // Notes returns what the user must know before the upgrade.

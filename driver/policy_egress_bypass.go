@@ -1,0 +1,112 @@
+package driver
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/driver/record"
+)
+
+// A container behind an egress gateway may have further networks, such as that of a reverse proxy. It could bypass the
+// gateway there in two ways:
+//
+//   - It sends packets through that network. So its endpoint there reaches only private addresses.
+//   - That network gives it a default route, and it has no --dns. The engine then resolves its names from the host's
+//     namespace, where no rule can tell whose queries they are. The engine joins networks in any order, so that route may
+//     be given before weft learns of the gateway. Such a container is therefore refused, in either order.
+//
+// Upstream: Docker 28.5.2, 29.6.0: daemon/libnetwork/sandbox.go, hasExternalAccess.
+
+// ownDNSPrefix and a network's ID are the key that marks a network with an egress gateway which refuses such containers.
+// A stored network has no mark, because its containers must keep starting; `weft doctor` reports them.
+const ownDNSPrefix = "owndns/"
+
+// isBehindGatewayLocked reports whether a container is behind the egress gateway of one of its networks.
+// The caller holds d.mu.
+func (d *Driver) isBehindGatewayLocked(sandbox string) bool {
+	return slices.ContainsFunc(d.siblings[sandbox], func(e *endpoint) bool {
+		n := d.networks[e.rec.Network]
+		return n != nil && n.rec.Options.Via.Set() && !e.rec.WayOut && !e.deleting
+	})
+}
+
+// isPrivateOnlyLocked reports whether an endpoint is limited to private addresses. That takes a bridge whose traffic
+// passes through the host.
+// The caller holds d.mu.
+func (d *Driver) isPrivateOnlyLocked(n *network, e *endpoint) bool {
+	return !n.rec.Options.Via.Set() && !n.traits.BypassesHost() && d.isBehindGatewayLocked(e.sandbox)
+}
+
+// updateSiblingsAtJoin is updateSiblings, but fails if a container behind an egress gateway might start without its
+// limits. No lock is held.
+func (d *Driver) updateSiblingsAtJoin(ctx context.Context, sandbox string) error {
+	d.mu.Lock()
+	behindGateway := d.isBehindGatewayLocked(sandbox)
+	d.mu.Unlock()
+	if behindGateway {
+		return d.tryUpdateSiblings(ctx, sandbox)
+	}
+	d.updateSiblings(ctx, sandbox)
+	return nil
+}
+
+// requireOwnDNS marks a new network, if it has an egress gateway. No lock is held.
+func (d *Driver) requireOwnDNS(ctx context.Context, rec record.Network) {
+	if !rec.Options.Via.Set() {
+		return
+	}
+	d.change.Lock()
+	defer d.change.Unlock()
+	n := d.networks[rec.ID]
+	if n == nil {
+		return
+	}
+	if err := d.nets.Set(ctx, ownDNSPrefix+rec.ID, []byte("true")); err != nil {
+		d.log.WithField("network", rec.ID).WithError(err).Warn("could not mark the network as new; only `weft doctor` reports containers that need --dns")
+		return
+	}
+	n.requiresOwnDNS.Store(true)
+}
+
+// checkHostDNSLocked rejects a Join after which the engine would resolve a container's names past its egress gateway.
+// The caller holds joining.mu.
+func (d *Driver) checkHostDNSLocked(n *network, joining *endpoint, sandbox string) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !joining.hostDNS {
+		return nil
+	}
+	for _, sibling := range d.siblings[sandbox] {
+		other := d.networks[sibling.rec.Network]
+		switch {
+		case other == nil || !sibling.holdsLocked():
+		case n.needsOwnDNSLocked(joining) && d.hasGatewayLocked(other, sibling) && !sibling.rec.NoDefaultRoute:
+			return hostDNSError(n.rec, other.rec)
+		case other.needsOwnDNSLocked(sibling) && d.hasGatewayLocked(n, joining) && !mode.PolicyOmitsDefaultRoute(n.rec):
+			return hostDNSError(other.rec, n.rec)
+		}
+	}
+	return nil
+}
+
+// needsOwnDNSLocked reports whether the endpoint's container may have a default route only if it has --dns.
+// The caller holds e.mu or d.mu.
+func (n *network) needsOwnDNSLocked(e *endpoint) bool {
+	return n.requiresOwnDNS.Load() && !e.rec.WayOut
+}
+
+// hasGatewayLocked reports whether the endpoint gives its container a default route, unless a policy omits that.
+// The caller holds d.mu.
+func (d *Driver) hasGatewayLocked(n *network, e *endpoint) bool {
+	at := d.backends[n.rec.Mode].Attach(n.rec, e.rec)
+	isDefault := func(r record.Route) bool { return r.Destination.Bits() == 0 }
+	return len(at.Gateways) > 0 || !at.NoGateway || slices.ContainsFunc(at.Routes, isDefault)
+}
+
+func hostDNSError(behind, further record.Network) error {
+	return fmt.Errorf("the container has no --dns, and is on network %s besides %s (egress=%s), so Docker would resolve its names past the "+
+		"egress gateway; create it with --dns 1.1.1.1 (Compose: dns); if it is to be the gateway, give it that name or group",
+		record.Short(further.ID), record.Short(behind.ID), behind.Options.Via)
+}
