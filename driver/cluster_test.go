@@ -76,6 +76,10 @@ func (c *fakeCluster) Admit(_ context.Context, n *record.Network) error {
 	return c.refuse
 }
 
+func (c *fakeCluster) RemotePolicy(context.Context, uint32) (policy.Policy, uint64, error) {
+	return c.policy, 0, nil
+}
+
 func (c *fakeCluster) Timestamp() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

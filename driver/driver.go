@@ -13,6 +13,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/driver/internal/egressswitch"
 	"github.com/weftnet/weft/driver/internal/knownaddrs"
 	"github.com/weftnet/weft/driver/internal/lastgroups"
 	"github.com/weftnet/weft/driver/internal/parentchange"
@@ -174,6 +175,8 @@ type network struct {
 	deleting  bool                // deleting is set if the network is to be deleted; repair no longer restores it.
 	antispoof antispoof           // antispoof is set if a separate record overrides the option antispoof.
 	router    routerchange.Record // router says whether the network follows the LAN's router, and to where.
+	// egressSwitch is the side record of overlay_egress_switch.go, or the zero value.
+	egressSwitch egressswitch.Record
 
 	// repairing guards parentID. Writers also hold Driver.mu, so readers need either.
 	repairing sync.Mutex

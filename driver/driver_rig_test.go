@@ -22,6 +22,7 @@ import (
 	"github.com/sirupsen/logrus"
 	logtest "github.com/sirupsen/logrus/hooks/test"
 
+	"github.com/weftnet/weft/driver/internal/egressswitch"
 	"github.com/weftnet/weft/driver/internal/lastgroups"
 	"github.com/weftnet/weft/driver/internal/portmove"
 	"github.com/weftnet/weft/driver/internal/savedports"
@@ -347,6 +348,9 @@ func (r *rig) synced() {
 		want[record.NetworkKey(n.rec.ID)] = text(n.asStoredLocked(n.rec))
 		if n.antispoof != "" {
 			want[antispoofPrefix+n.rec.ID] = string(n.antispoof)
+		}
+		if n.egressSwitch.Version != 0 {
+			want[egressswitch.Prefix+n.id] = text(n.egressSwitch)
 		}
 		if n.poolUser.Load() {
 			want[poolUserPrefix+n.id] = "true"

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/weftnet/weft/driver/internal/egressswitch"
 	"github.com/weftnet/weft/driver/internal/portmove"
 	"github.com/weftnet/weft/driver/internal/swarmrecord"
 	"github.com/weftnet/weft/internal/store"
@@ -36,6 +37,11 @@ var networkSideRecords = []networkSideRecord{
 			return nil
 		},
 		mayExist: func(_ *Driver, n *network) bool { return n.antispoof != "" },
+	},
+	{
+		prefix:   egressswitch.Prefix,
+		decode:   func(n *network, r store.Record) error { return store.Decode(r.Key, r.Value, &n.egressSwitch) },
+		mayExist: func(_ *Driver, n *network) bool { return n.egressSwitch.Version != 0 || needsDriverEgress(n.rec) },
 	},
 	{
 		prefix: poolUserPrefix,

@@ -24,7 +24,11 @@ func (d *Driver) Status(ctx context.Context) (status.Status, error) {
 	}
 	for i, n := range s.Networks {
 		network := d.lookup(n.ID)
-		if network == nil || !network.traits.Parent {
+		if network == nil {
+			continue
+		}
+		d.describeEngineEgress(ctx, network, &s.Networks[i])
+		if !network.traits.Parent {
 			continue
 		}
 		err := d.describeParent(ctx, network, &s.Networks[i])
@@ -102,6 +106,7 @@ func (d *Driver) statusFromMemory() status.Status {
 			if !n.rec.Options.Policy.NamesFormer(rec.Groups) {
 				es.FormerGroups = nil
 			}
+			es.EngineEgress = n.predatesSwitchLocked(rec.ID)
 			es.PublishedFor = d.savedPorts.NameOf(e.rec)
 			es.DNSAfterRestart = dnsAfterRestartLocked(n, e)
 			es.ClosedPorts = d.closedPortsLocked(e)

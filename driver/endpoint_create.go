@@ -20,6 +20,9 @@ import (
 // and then locks the network to complete the record and create the endpoint.
 func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndpointRequest) (wire.CreateEndpointResponse, error) {
 	var none wire.CreateEndpointResponse
+	if err := d.switchToDriverEgress(ctx, req.NetworkID); err != nil {
+		return none, err
+	}
 	r, err := d.parseEndpoint(req)
 	if err != nil {
 		return none, err

@@ -30,11 +30,16 @@ func (d *Driver) adaptToRootless(n *record.Network) error {
 		return errors.New("option discovery: rootless Docker gets no multicast from the LAN; remove the option, or use a Docker that runs as root")
 	case o.Egress != "" || n.Internal:
 		return nil
-	case !o.Policy.Zero() || o.Rates != record.Rates{} || !o.Masquerade:
+	}
+	o.Egress = record.EgressEngine
+	if limits := mode.BypassedLimits(*n); len(limits) > 0 {
+		return fmt.Errorf("rootless Docker: the default is egress=engine, whose traffic bypasses policies and NAT options; for %s, choose -o egress=driver; %s",
+			record.Clip(limits[0]), rootlessAdvice)
+	}
+	if !o.Policy.Zero() || o.Rates != (record.Rates{}) || !o.Masquerade {
 		return errors.New("rootless Docker: the default is egress=engine, whose traffic bypasses policies, rates and enable_ip_masquerade=false; " +
 			"choose -o egress=engine or -o egress=driver; " + rootlessAdvice)
 	}
-	o.Egress = record.EgressEngine
 	if err := validateBridge(*n, record.EgressEngine); err != nil && validateBridge(*n, record.EgressDriver) == nil {
 		return fmt.Errorf("rootless Docker: the default is egress=engine: %w; %s", err, rootlessAdvice)
 	}

@@ -29,7 +29,8 @@ func TestSecondNetworkWithOneSubnet(t *testing.T) {
 		"another IPAM":          {first: request{"", vlan10}, second: request{"", vlan20}, otherIPAM: true},
 		"policy":                {first: request{"red", ""}, second: request{"blue", `{"policy":"closed"}`}, refusal: "bypass"},
 		"rate":                  {first: request{"red", ""}, second: request{"blue", `{"rate_out":"1mbit"}`}, refusal: "bypass"},
-		"accepted bypass":       {first: request{"red", ""}, second: request{"blue", `{"policy":"closed","egress":"engine"}`}},
+		"accepted bypass":       {first: request{"red", ""}, second: request{"blue", `{"deny":"web -> db","egress":"engine"}`}},
+		"bypassed limit":        {first: request{"red", ""}, second: request{"blue", `{"policy":"closed","egress":"engine"}`}, refusal: "--internal"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tenant := c.first.tenant

@@ -27,6 +27,9 @@ func (d *Driver) gwAllocCheck(ctx context.Context, req plugin.GwAllocCheckReques
 	if err != nil {
 		return plugin.GwAllocCheckResponse{}, err
 	}
+	if d.leavesEgressOpen(n) && d.expectsPolicy(ctx, n, req.Options) {
+		n.Options.Egress = record.EgressDriver
+	}
 	l, err := d.lanOf(ctx, n)
 	if err != nil {
 		return plugin.GwAllocCheckResponse{}, err
@@ -128,15 +131,28 @@ func (d *Driver) admitNetwork(ctx context.Context, n *record.Network, lan gatewa
 	if err := join(d.admitDNS(*n, req, modern), d.admitRouteWhen(*n)); err != nil {
 		return err
 	}
-	if !d.traits(*n).Spans {
-		return nil
+	if d.traits(*n).Spans {
+		if err := d.admitOverlay(ctx, n, req); err != nil {
+			return err
+		}
 	}
+	if d.isNewNetwork(req) {
+		return d.checkNewEngineEgress(*n)
+	}
+	return nil
+}
+
+// admitOverlay checks an overlay against the cluster, and chooses its egress.
+func (d *Driver) admitOverlay(ctx context.Context, n *record.Network, req wire.CreateNetworkRequest) error {
 	if d.checkNewOverlay != nil && d.isNewNetwork(req) {
 		if err := d.checkNewOverlay(); err != nil {
 			return err
 		}
 	}
-	return d.admit(ctx, n)
+	if err := d.admit(ctx, n); err != nil {
+		return err
+	}
+	return d.chooseOverlayEgress(ctx, n, req)
 }
 
 // chooseParent chooses this host's parent link if the option parent= is auto or lists several hosts. An existing

@@ -46,6 +46,7 @@ func (d *Driver) ExportNetwork(ctx context.Context, req handover.ExportRequest) 
 		x.Overrides["antispoof"] = strconv.FormatBool(!rec.Options.NoAntispoof)
 	}
 	x.State.Unchecked = n.antispoof == antispoofFormer
+	x.State.KeepsEngineEgress = n.egressSwitch.Keep
 	x.UnsavedPorts = d.unsavedPortsLocked(n)
 	if req.Removing { // The saved ports must wait for the successor, whatever the IPAM option keep says.
 		n.keepTime = max(n.keepTime, savedports.DefaultTime)
@@ -97,6 +98,9 @@ func (d *Driver) chosenOptions(rec record.Network, followsRouter *bool) map[stri
 	if t.Spans {
 		options[record.OptionVNI] = fmt.Sprint(rec.VNI)
 		options[record.OptionEncrypted] = encryptionOption(rec)
+	}
+	if t.Spans && !rec.Internal && (rec.Options.Egress == record.EgressDriver || !rec.Options.Policy.Zero()) {
+		options["egress"] = string(rec.Options.Egress)
 	}
 	if t.Parent {
 		options["parent"] = rec.Options.Parent
@@ -152,6 +156,9 @@ func (d *Driver) ImportNetwork(ctx context.Context, req handover.ImportRequest) 
 	err = join(d.importPolicy(ctx, n, req.State), d.savedPorts.HandOver(ctx, req.State.Predecessors, rec.ID))
 	if req.State.Unchecked && rec.Options.NoAntispoof {
 		err = join(err, d.Uncheck(ctx, rec.ID))
+	}
+	if req.State.KeepsEngineEgress {
+		err = join(err, d.KeepEngineEgress(ctx, rec.ID))
 	}
 	if len(req.State.HostAddrs) > 0 {
 		err = join(err, d.Expose(ctx, rec.ID, req.State.HostAddrs))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/remedy"
 )
@@ -38,11 +39,11 @@ func (d *Driver) hostIsGatewayError(n record.Network) error {
 		if effects != "" {
 			effects += ", and "
 		}
-		effects += "lets published ports and traffic to the outside bypass policies"
+		effects += "leaves published ports and traffic to the outside to Docker"
 		options = append(options, "egress=engine")
 		changed.Options.Egress = record.EgressEngine
 	}
-	if d.backends[n.Mode].Validate(&changed) != nil {
+	if d.backends[n.Mode].Validate(&changed) != nil || mode.CheckEngineEgress(changed) != nil {
 		return errors.New(cause + "; other options of the network depend on that, so use the gateway's address")
 	}
 	return fmt.Errorf("%s; use that address, or change the network, which %s; for that, %s", cause, effects, d.adviseOptions(n, options...))

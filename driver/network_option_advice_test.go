@@ -21,6 +21,7 @@ func TestExposeAdvisesOnlyAnUpdateThatIsAccepted(t *testing.T) {
 		{`"egress":"driver"`, false, []string{update + " -o egress=engine"}},
 		{`"egress":"driver"`, true, nil},
 		{`"egress":"driver","host_firewall":"true"`, false, nil},
+		{`"policy":"closed"`, false, nil},
 		{`"egress":"driver","dns":"true"`, false, []string{update + " -o dns=false -o egress=engine"}},
 		{`"egress":"engine","names":"shop.test=web"`, false, []string{update + " -o dns=false -o names="}},
 	} {

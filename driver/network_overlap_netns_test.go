@@ -23,7 +23,7 @@ func (h *machine) addOverlapping(t *testing.T, n int, allow string) policed {
 	_, err := h.d.handleCreateNetwork(t.Context(), wire.CreateNetworkRequest{
 		NetworkID: id,
 		Options: map[string]any{plugin.OptionGeneric: map[string]any{
-			"egress": "engine", "policy": "closed", "allow": allow, "priority": fmt.Sprint(n),
+			"egress": "engine", "policy": "closed", "allow": allow + "; lan,internet -> *", "priority": fmt.Sprint(n),
 			"com.docker.network.bridge.inhibit_ipv4": "true", "com.docker.network.bridge.gateway_mode_ipv6": "isolated",
 		}},
 		IPv4Data: []*wire.IPAMData{{Pool: "10.1.0.0/24", Gateway: "10.1.0.1/24"}},

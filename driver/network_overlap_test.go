@@ -53,7 +53,7 @@ func TestOverlayIsExposedOnlyWithoutOverlappingNetwork(t *testing.T) {
 	r.host.addressed = nil
 	const other = `{"mode":"overlay","vni":"1","egress":"engine"}`
 	r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", other))
-	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"overlay","vni":"2","egress":"engine","policy":"closed"}`))
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"overlay","vni":"2","egress":"engine","deny":"* -> *"}`))
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 	host := prefixes("10.1.0.9/24")
 	if err := r.d.Expose(t.Context(), net1, host); err == nil || !strings.Contains(err.Error(), "overlaps") {

@@ -27,6 +27,11 @@ func (d *Driver) SetPolicy(ctx context.Context, id string, p policy.Policy) erro
 	if before := n.rec.Options.Policy.Leaving(); p.Leaving() == policy.EgressAny && before != policy.EgressAny {
 		p.Egress = cmp.Or(p.Egress, before)
 	}
+	changed := n.rec
+	changed.Options.Policy = p
+	if err := d.checkPolicyApplies(n.rec, changed); err != nil {
+		return err
+	}
 	return d.setPolicyLocked(ctx, n, p, d.cluster.Timestamp())
 }
 
@@ -175,6 +180,9 @@ func (d *Driver) Policies() []matrix.Network {
 			shown.LocalGroups = shown.LocalGroups && !d.sharesGroups(n.rec)
 			shown.OnLink = n.table.Load().OnLink()
 			shown.Twins = d.overlappingNetworksLocked(n.rec)
+			for i, m := range shown.Members {
+				shown.Members[i].EngineEgress = n.predatesSwitchLocked(m.Endpoint)
+			}
 			list = append(list, shown)
 		}
 	}

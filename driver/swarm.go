@@ -10,6 +10,7 @@ import (
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
+	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/internal/plugin"
@@ -63,6 +64,11 @@ func (d *Driver) allocateNetwork(ctx context.Context, req wire.AllocateNetworkRe
 	}
 	if err := d.checkScope(n); err != nil {
 		return resp, err
+	}
+	if _, allocated := req.Options[record.OptionJoin]; !allocated {
+		if err := mode.CheckEngineEgress(n); err != nil {
+			return resp, err
+		}
 	}
 	n.ID = req.NetworkID
 	vni, join, err := d.swarm.Allocate(ctx, n)

@@ -46,7 +46,7 @@ func TestNetworkUpdateKeepsStateOfBridge(t *testing.T) {
 	h.weft(t, "network update shop -y", "no change is given")
 	h.weft(t, "network update shop -y -o fastpath=true", "fastpath", "exit status 1")
 	h.weft(t, "network update shop -y --subnet 10.9.0.0/24", "cannot change", "exit status 2")
-	h.weft(t, "network update shop -y -o egress=engine", "Opens: with egress=engine", "exit status 1")
+	h.weft(t, "network update shop -y -o egress=engine", "egress=engine", "exit status 1")
 	if e.NetworkID(t, "shop") != id {
 		t.Fatal("a refused update has replaced the network")
 	}
@@ -162,7 +162,8 @@ func TestNetworkUpdateChangesOverlayHostByHost(t *testing.T) {
 		h.e.Run(t, fmt.Sprint("app", i), "--network", "blue", "--dns", "10.44.0.1")
 	}
 	first := hosts[0]
-	first.e.SetPolicy(t, "blue", guardPolicy)
+	const betweenContainers = "policy=closed\nallow * -> * tcp 80\nallow lan,internet -> *\n" // weft expose needs egress=engine.
+	first.e.SetPolicy(t, "blue", betweenContainers)
 	first.weft(t, "address reserve later 10.44.0.77 --space blue")
 	first.weft(t, "network update blue -y -o mtu=1300", "all hosts", "exit status 1")
 	first.weft(t, "expose blue 10.44.0.250")
@@ -181,9 +182,9 @@ func TestNetworkUpdateChangesOverlayHostByHost(t *testing.T) {
 
 	const afterRemoval = 2
 	first.killedAfter(t, afterRemoval).weft(t, "network update blue -y -o rate_in=30mbit", "killed")
-	hosts[1].e.SetPolicy(t, "blue", guardPolicy+"deny 203.0.113.9 -> *\n")
+	hosts[1].e.SetPolicy(t, "blue", betweenContainers+"deny guest -> *\n")
 	first.weft(t, "network update blue -y", "now is replaced", "is updated")
-	if options := first.docker(t, "network inspect -f {{.Options}} blue"); !strings.Contains(options, "203.0.113.9") {
+	if options := first.docker(t, "network inspect -f {{.Options}} blue"); !strings.Contains(options, "guest") {
 		t.Errorf("the network was created without the other host's policy: %s", options)
 	}
 

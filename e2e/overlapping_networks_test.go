@@ -26,7 +26,8 @@ func TestOverlaysWithOneSubnetStayApart(t *testing.T) {
 		for group, host := range map[string]int{"web": n.web, "db": n.db} {
 			name := n.name + "-" + group
 			args := []string{"-o", "mode=overlay", "-o", "vni=" + n.vni,
-				"--subnet", "10.49.0.0/24", "--ipv6", "--subnet", "fd00:49::/64", "-o", "policy=closed", "-o", "allow=web -> db"}
+				"--subnet", "10.49.0.0/24", "--ipv6", "--subnet", "fd00:49::/64",
+				"-o", "egress=engine", "-o", "policy=closed", "-o", "allow=web -> db; lan,internet -> *"}
 			all[host].WeftNetwork(t, n.name, append(args, n.ipam...)...)
 			all[host].Run(t, name, "--hostname", name,
 				"--network", "name="+n.name+",driver-opt=group="+group+",ip="+addrs[host][0]+",ip6="+addrs[host][1])

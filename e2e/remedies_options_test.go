@@ -49,9 +49,9 @@ var networkOptionCases = []remedyCase{
 	},
 	{
 		finding: "engine-egress", when: "in Compose",
-		setUp: inOrder(needsCompose1, composeUp("{"+redTenant+", driver_opts: {policy: closed, egress: engine}}")),
+		setUp: inOrder(needsCompose1, composeUp("{"+redTenant+", driver_opts: {deny: web -> db, egress: engine}}")),
 		says:  []string{"`internal: true`", "without the option egress", "recreating deletes"},
-		first: composeEdit("{" + redTenant + ", driver_opts: {policy: closed}, internal: true}"),
+		first: composeEdit("{" + redTenant + ", driver_opts: {deny: web -> db}, internal: true}"),
 		types: []string{"docker-compose down"},
 		check: shell(`test -z "$(docker exec web ip route | grep default)"`),
 	},

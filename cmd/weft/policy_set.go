@@ -46,7 +46,7 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	}
 	empty, _ := n.Empty() // The plugin has already parsed the policy, so Empty cannot fail.
 	now, _ := policy.Parse(n.Policy)
-	notes := emptyGroupsNote(empty) + openedNote(was, n.Policy) + egressPolicyNote(was, text, n.Policy) + engineEgressNote(n)
+	notes := emptyGroupsNote(empty) + openedNote(was, n.Policy) + egressPolicyNote(was, text, n.Policy) + engineEgressNote(n) + ingressNote(n)
 	if socket, err := find(); err == nil {
 		h, _ := p.fetchStatus(ctx, socket) // The policy is already set, so if the status request fails, only the note is omitted.
 		notes += closedPortsNote(h.KeptPorts, n.ID) + restartNote(n, h.Endpoints) + otherHostsNote(n, was)

@@ -107,7 +107,7 @@ func TestPolicyCommandsNoteThatEngineEgressBypassesPolicy(t *testing.T) {
 	x := newTestHost(t)
 	x.Network("shop", 6, `"com.docker.network.generic":{"egress":"engine"}`)
 	file := filepath.Join(t.TempDir(), "policy")
-	if err := os.WriteFile(file, []byte("policy=closed"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("deny web -> db"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	shop := servetest.HexID("shop")

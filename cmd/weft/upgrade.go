@@ -64,6 +64,7 @@ manual, man pages and completion that weft install has added become the bundle's
 		finish := host.WatchRestart(c.Context(), plugin)
 		err = upgrade.Run(c.Context(), plugin, args[0], works, host.Warn)
 		if s.Phase == hoststatus.Serving { // The plugin has restarted, in one version or the other.
+			in.KeepPortsVisible(c.Context(), plugin)
 			finish(c.Context())
 		}
 		if err != nil {

@@ -25,11 +25,14 @@ func ForTenant(b Backend, n *record.Network) error {
 	if n.Options.Egress != "" || n.Internal {
 		return nil
 	}
+	n.Options.Egress = record.EgressEngine
+	if err := CheckEngineEgress(*n); err != nil {
+		return err
+	}
 	if !n.Options.Policy.Zero() || n.Options.Rates != (record.Rates{}) {
 		return errors.New("a tenant's published ports and traffic to the outside bypass policies and rates; " +
 			"accept that with -o egress=engine, or leave no way out with --internal")
 	}
-	n.Options.Egress = record.EgressEngine
 	return nil
 }
 

@@ -103,6 +103,12 @@ type Network struct {
 	// Misreads has a line for each option that does not have the effect that it appears to have. Only a stored network
 	// or a swarm network can have such options.
 	Misreads []string `json:"misreads,omitempty"`
+	// BypassedLimits has the options and rules of the policy that egress=engine bypasses. EngineEgressReason says why
+	// that stays so. Without a reason, the network gets egress=driver when its next container starts.
+	BypassedLimits     []string `json:"bypassedLimits,omitempty"`
+	EngineEgressReason string   `json:"engineEgressReason,omitempty"`
+	// SubnetOverlaps is set beside EngineEgressReason if an overlay needs another subnet for egress=driver.
+	SubnetOverlaps bool `json:"subnetOverlaps,omitempty"`
 	// Warning explains why containers cannot be reached although the kernel matches the
 	// records.
 	Warning string `json:"warning,omitempty"`
@@ -163,6 +169,8 @@ type Endpoint struct {
 	// PrivateOnly is set if the container reaches only private addresses through this network, because it is behind the
 	// egress gateway of another one.
 	PrivateOnly bool `json:"privateOnly,omitempty"`
+	// EngineEgress is set if the container started before its network changed from egress=engine to egress=driver.
+	EngineEgress bool `json:"engineEgress,omitempty"`
 	// Announcement is set on a routed network: announced, drained, or waiting (to start, or to be healthy).
 	Announcement string `json:"announcement,omitempty"`
 	// Rates has the endpoint's options for rate limits and packet marking.

@@ -65,8 +65,8 @@ func testToken(peers string) string { return "JOIN=" + strings.Repeat("5a", 32) 
 func (h *policyHost) create(options string) (status int, answer map[string]any) {
 	h.t.Helper()
 	return h.Call(h.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(
-		`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"7"%s}},"IPv4Data":[{"Pool":"10.44.0.0/16"}],`+
-			`"IPv6Data":[{"Pool":"fd44::/64"}]}`, h.id, options))
+		`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"7"%s}},`+
+			`"IPv4Data":[{"Pool":"10.44.0.0/16","Gateway":"10.44.255.1/16"}],"IPv6Data":[{"Pool":"fd44::/64"}]}`, h.id, options))
 }
 
 // policyBox is a container that listens at ports 80 and 5432.

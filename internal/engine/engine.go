@@ -46,7 +46,9 @@ type Network struct {
 	Name   string
 	Driver string // Driver is the name given to docker network create -d.
 	Scope  string // Scope is local, swarm or global.
-	Labels struct {
+	// Ingress is set for the network through which a swarm's published ports reach the tasks.
+	Ingress bool `json:",omitempty"`
+	Labels  struct {
 		ComposeVersion string `json:"com.docker.compose.version,omitempty"`
 		ComposeProject string `json:"com.docker.compose.project,omitempty"`
 		ComposeNetwork string `json:"com.docker.compose.network,omitempty"` // ComposeNetwork is the key in the project's files.

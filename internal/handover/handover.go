@@ -38,6 +38,8 @@ type State struct {
 	Unchecked    bool           `json:",omitempty"` // whether the network is older than anti-spoofing
 	HostAddrs    []netip.Prefix `json:",omitempty"` // the addresses of `weft expose`
 	Reservations []Reservation  `json:",omitempty"`
+	// KeepsEngineEgress is set if an overlay must not switch to egress=driver by itself.
+	KeepsEngineEgress bool `json:",omitempty"`
 }
 
 // Reservation is the result of `weft address reserve`.

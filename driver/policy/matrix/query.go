@@ -104,7 +104,10 @@ func Ask(list []Network, q Question) (Answer, error) {
 				return a, err
 			}
 		}
-		if s.network.bypassed(s.from, s.to) {
+		if !d.Allowed {
+			d.By += s.exceptions(p, q)
+		}
+		if s.bypassed(q) {
 			d = engineEgressVerdict(s, together, q)
 		}
 		a.Network, a.Allowed, a.By = s.network.Title(), d.Allowed, d.By

@@ -52,6 +52,8 @@ type Member struct {
 	Addrs    []netip.Addr `json:"addresses"`
 	Host     string       `json:"host,omitempty"` // the host that runs the container; "" for this host
 	IsHost   bool         `json:"isHost,omitempty"`
+	// EngineEgress is set for a local container that started before its network changed to egress=driver.
+	EngineEgress bool `json:"engineEgress,omitempty"`
 	// Unreachable is set on an overlay while this host has no contact with Host.
 	Unreachable bool `json:"unreachable,omitempty"`
 }
@@ -91,7 +93,7 @@ func (n Network) Matrix() ([]Cell, error) {
 			switch {
 			case n.EgressAllow != "" && from.Member && !to.Member:
 				cells = append(cells, Cell{from.name, to.name, "egress_allow"})
-			case n.bypassed(from.Party, to.Party):
+			case n.bypassed(from.Party, to.Party, func(m Member) bool { return m.hasGroupsOf(from.Party, to.Party) }):
 				cells = append(cells, Cell{from.name, to.name, "egress=engine"})
 			case from.Member || to.Member:
 				cells = append(cells, Cell{from.name, to.name, allowedTraffic(p, from.Party, to.Party)})

@@ -76,8 +76,9 @@ var singleHostNetworks = []network{
 		run: []container{{name: "firewalled1", args: "-p 8132:80"}}},
 	{name: "red", args: "--subnet 10.233.0.0/24 --ipv6 --subnet fd23:3::/64", ipam: []string{"tenant=red"}, needs: "tenant",
 		run: []container{{name: "red1", args: "-p 8133:80"}}},
-	{name: "blue", args: "--subnet 10.233.0.0/24 --ipv6 --subnet fd23:3::/64", options: []string{"egress=engine", "policy=closed", "allow=web -> db"},
-		ipam: []string{"tenant=blue", "reserve.blue-db=10.233.0.20"}, needs: "tenant", run: []container{
+	{name: "blue", args: "--subnet 10.233.0.0/24 --ipv6 --subnet fd23:3::/64",
+		options: []string{"egress=engine", "policy=closed", "allow=web -> db; lan,internet -> *"},
+		ipam:    []string{"tenant=blue", "reserve.blue-db=10.233.0.20"}, needs: "tenant", run: []container{
 			{name: "blue-web", options: []string{"group=web"}},
 			{name: "blue-db", args: "--ip 10.233.0.20", options: []string{"group=db"}},
 		}},
@@ -138,8 +139,10 @@ func peerNetworks(n int) []network {
 		return fmt.Sprintf(" --subnet 10.%d.0.0/16 --ip-range 10.%d.%d.0/24", net, net, n)
 	}
 	aux := ""
+	rules := []string{"mode=overlay", "vni=4345"}
 	if n == 3 {
 		aux = " --aux-address old=10.44.0.5"
+		rules = append(rules, "egress=driver") // This host sets the policy.
 	}
 	return []network{
 		{name: "blue", args: "--subnet 10.44.0.0/16 --gateway 10.44.0.1" + aux, options: []string{"mode=overlay", "vni=4242", "dns=true"},
@@ -154,7 +157,7 @@ func peerNetworks(n int) []network {
 			run:     []container{{name: name("red")}}},
 		{name: "pub", args: "--gateway 10.46.0.1" + own(46), options: []string{"mode=overlay", "vni=4344", "egress=driver", "publish=all"},
 			run: []container{{name: name("pub"), args: name("-p 8080:80 -p 80") + ":81/udp"}}},
-		{name: "rules", args: "--subnet 10.47.0.0/16", options: []string{"mode=overlay", "vni=4345"}, needs: "range",
+		{name: "rules", args: "--subnet 10.47.0.0/16 --gateway 10.47.0.1", options: rules, needs: "range",
 			ipam: []string{"range=h3:10.47.3.0/24,h4:10.47.4.0/24,h5:10.47.5.0/24"},
 			run:  []container{{name: name("web"), options: []string{"group=web"}}, {name: name("db"), options: []string{"group=db"}}}},
 		{name: "sandbox", args: "--gateway 10.48.0.1" + own(48),
@@ -294,6 +297,13 @@ func WritePeers(t *testing.T, dir string) {
 	}
 	if has(t, a.Engine, "rules", "range") {
 		a.SetPolicy(t, "rules", "policy=closed\nallow web -> db tcp 5432\nallow any -> web tcp 80\nallow any -> web udp 53\n")
+		waittest.For(t, b.Name+" has the policy", func() error {
+			if out := runWeft(t, b.Engine, "", "policy", "show", b.NetworkID(t, "rules")); !strings.Contains(out, "policy=closed") {
+				return fmt.Errorf("it shows %s", out)
+			}
+			return nil
+		})
+		b.Must(t, "restart", "-t", "0", "web4") // The network switches to egress=driver, while db4 runs on.
 	}
 	if token := runWeft(t, a.Engine, "", "cluster", "token"); token != "" {
 		c := newReleasedHost(t, l, "peers-joined", 5, token, "UNDERLAY=eth0")

@@ -21,7 +21,7 @@ var checks = []func(Facts) []health.Finding{
 	checkMissingIPv6Leases, checkCutOffContainers, checkSidecars, checkResolvers, checkOutdatedResolvers,
 	checkKernelVersion, checkUnknownPorts,
 	checkAccidentalAnycast, checkEngine, checkMounts, checkNetworks, checkUnknownContainers,
-	checkEgressGateways, checkDNSForwarding, checkTenantEgress, checkServices,
+	checkEgressGateways, checkDNSForwarding, checkTenantEgress, checkBypassedPolicies, checkIngressBypass, checkServices,
 	checkSubnetOverlaps, checkTenantSubnets, checkLANSubnets, checkParents, checkDHCPServers, checkGossipPorts, checkPathMTU, checkClock,
 	checkPassword, checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers, checkDisplacedContainers,
 	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads, checkMACFilters, checkNewRouters,

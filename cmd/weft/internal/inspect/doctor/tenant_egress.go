@@ -9,11 +9,12 @@ import (
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// checkTenantEgress finds the networks of tenants whose policy or rates miss the traffic through docker_gwbridge.
+// checkTenantEgress finds the networks of tenants whose policy or rates miss the traffic through docker_gwbridge. It
+// leaves a policy that limits that traffic to checkBypassedPolicies.
 func checkTenantEgress(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
-			if n.Tenant() == "" || n.Egress != record.EgressEngine {
+			if n.Tenant() == "" || n.Egress != record.EgressEngine || len(n.BypassedLimits) > 0 {
 				continue
 			}
 			limited := slices.ContainsFunc(p.Endpoints, func(e status.Endpoint) bool { return e.Network == n.ID && e.Rates != "" })

@@ -24,6 +24,7 @@ const (
 	DNSRouteUnneeded    Code = "dns-route-unneeded"
 	PoolFull            Code = "pool-full"
 	EngineEgress        Code = "engine-egress"
+	PolicyBypassed      Code = "policy-bypassed"
 	AddressStranded     Code = "address-stranded"
 	LoopbackPortClosed  Code = "loopback-port-closed"
 	LoopbackPortOpen    Code = "loopback-port-open"
@@ -145,6 +146,11 @@ var containerKinds = map[Code]Kind{
 		Severity: Note, Title: "a tenant's traffic with the outside bypasses policies and rates",
 		Follows: "they apply between its containers, but not to published ports or on the way out through docker_gwbridge",
 		Do:      "create the network with --internal and without the option egress, and give containers that need the outside a second network without a tenant",
+	},
+	PolicyBypassed: {
+		Severity: Error, Title: "traffic with the outside bypasses a policy that limits it",
+		Follows: "published ports are open to all clients, and the containers may reach the host, the LAN and the internet",
+		Do:      "docker restart CONTAINER",
 	},
 	AddressStranded: {
 		Severity: Note, Title: "an address is assigned, but no endpoint has it",

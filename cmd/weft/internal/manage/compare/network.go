@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -65,10 +66,17 @@ func (n Network) Egress() string {
 		return "none"
 	case !n.BuiltIn() && n.Options["egress"] != "":
 		return input.Keyword(n.Options["egress"])
-	case n.Mode() == "overlay":
+	case n.Mode() == "overlay" && (n.BuiltIn() || !n.HasPolicy()):
 		return "engine"
 	}
 	return "driver"
+}
+
+// HasPolicy reports whether the options give the network a policy.
+func (n Network) HasPolicy() bool {
+	return slices.ContainsFunc(optionspec.NetworkOptions, func(o optionspec.NetworkOption) bool {
+		return o.Update == optionspec.ByPolicySet && !slices.Contains([]string{"", "open", "any"}, input.Keyword(n.Options[o.Name]))
+	})
 }
 
 // mayInherit reports whether an option depends on settings of dockerd that could not be read.

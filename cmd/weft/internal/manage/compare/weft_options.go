@@ -32,6 +32,9 @@ func (n Network) WeftOptions() map[string]string {
 func SetEngineEgress(options map[string]string) {
 	options["egress"] = "engine"
 	delete(options, record.OptionMasqueradeBridges)
+	if options[plugin.OptionMasquerade] != "" { // The plugin refuses false. An override file can only replace an option.
+		options[plugin.OptionMasquerade] = "true"
+	}
 }
 
 // hasEffect reports whether an option changes a network of Docker's drivers, which accept any option.

@@ -1,11 +1,13 @@
 package create
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 
 	"github.com/docker/go-plugins-helpers/ipam"
 
+	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/plugin"
@@ -21,10 +23,12 @@ func (n network) checkOptions() error {
 	}
 	raw := map[string]any{plugin.OptionGeneric: generic}
 	modes := []string{"bridge", "ipvlan", "macvlan", "overlay"}
-	if _, err := record.ParseNetworkOptions(record.RespellOptions(raw), modes, "bridge"); err != nil {
+	parsed, err := record.ParseNetworkOptions(record.RespellOptions(raw), modes, "bridge")
+	if err != nil {
 		return err
 	}
-	if err := record.CheckNewOptions(raw); err != nil {
+	parsed.Tenant = n.ipam[options.Tenant]
+	if err := cmp.Or(record.CheckNewOptions(raw), mode.CheckEngineEgress(parsed)); err != nil {
 		return err
 	}
 	request := ipam.RequestPoolRequest{AddressSpace: space.Local, Options: n.ipam}
@@ -32,14 +36,14 @@ func (n network) checkOptions() error {
 		request.Pool = n.subnets[0].String()
 	}
 	host, _ := os.Hostname() // Only options with a value for each host need it.
-	_, err := options.ParseRequest(request, host)
+	_, err = options.ParseRequest(request, host)
 	return err
 }
 
 // checkBridgeSubnet rejects a new bridge in a subnet in which this host has an address.
 func (c Command) checkBridgeSubnet(n network) error {
-	mode := input.Keyword(n.options["mode"])
-	isNewBridge := (mode == "" || mode == "bridge") && n.options["bridge"] == ""
+	given := input.Keyword(n.options["mode"])
+	isNewBridge := (given == "" || given == "bridge") && n.options["bridge"] == ""
 	if !isNewBridge || len(n.subnets) == 0 || n.ipam[options.Tenant] != "" {
 		return nil
 	}

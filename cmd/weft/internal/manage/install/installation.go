@@ -123,7 +123,11 @@ func (in Installation) replacePlugin(ctx context.Context, plugin *engine.Managed
 	replace := steps.Step{Line: in.upgradeLine(), Do: func(ctx context.Context) error {
 		finish := in.Host.WatchRestart(ctx, plugin)
 		defer finish(ctx)
-		return upgrade.RunLocked(ctx, plugin, in.Bundle, works, in.Host.Warn)
+		if err := upgrade.RunLocked(ctx, plugin, in.Bundle, works, in.Host.Warn); err != nil {
+			return err
+		}
+		in.KeepPortsVisible(ctx, plugin)
+		return nil
 	}}
 	return planned, in.Host.Runner.Run(ctx, append(first, replace)...)
 }

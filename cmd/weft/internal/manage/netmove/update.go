@@ -16,7 +16,6 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/handover"
 	"github.com/weftnet/weft/internal/input"
-	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/ipam/options"
 )
 
@@ -76,16 +75,6 @@ func endsWarning(changed []string, warning string) bool {
 	return slices.Contains(changed, option)
 }
 
-func (n network) hasPolicy() bool {
-	for _, o := range optionspec.NetworkOptions {
-		value := n.Options[o.Name]
-		if o.Update == optionspec.ByPolicySet && value != "" && input.Keyword(value) != "open" {
-			return true
-		}
-	}
-	return false
-}
-
 // hostHasGateway reports whether the host takes the gateway's address of an overlay.
 func (n network) hostHasGateway() bool {
 	dns, _ := input.Bool(n.Options["dns"])
@@ -121,7 +110,7 @@ func (p *Plan) applyChanges() error {
 		return fmt.Errorf("network %s: with dns=true or egress=driver, the host has only the gateway's address; first type: %s",
 			from.Name, p.options.Sudo+steps.Line("weft expose", from.Name, "--remove"))
 	}
-	if from.hasPolicy() && from.compared().Egress() != "engine" && p.move.To.compared().Egress() == "engine" {
+	if from.compared().HasPolicy() && from.compared().Egress() != "engine" && p.move.To.compared().Egress() == "engine" {
 		p.notef("%swith egress=engine, the policy of %s covers neither published ports nor traffic to the outside", compare.OpensPrefix, from.Name)
 	}
 	err := p.move.To.checkOptions()

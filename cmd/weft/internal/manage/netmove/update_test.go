@@ -122,7 +122,8 @@ func TestUpdateAsksBeforeTrafficLeavesPolicy(t *testing.T) {
 		opens            bool
 	}{
 		{`"policy":"closed"`, `"egress":"Engine"`, true},
-		{`"mode":"overlay","egress":"driver","deny":"a -> b"`, `"egress":""`, true},
+		{`"mode":"overlay","egress":"driver","deny":"a -> b"`, `"egress":"engine"`, true},
+		{`"mode":"overlay","egress":"driver","deny":"a -> b"`, `"egress":""`, false},
 		{`"mode":"overlay","policy":"closed"`, `"dns":"true"`, false},
 		{`"policy":"open"`, `"egress":"engine"`, false},
 	} {

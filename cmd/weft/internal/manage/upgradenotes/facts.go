@@ -13,9 +13,12 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/portreader"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -45,6 +48,9 @@ type Facts struct {
 	VPNBypasses []VPNBypass
 	// WithoutDNS has the IDs of the containers that are behind an egress gateway and have no --dns.
 	WithoutDNS map[string]bool
+	// PortReaders has a program that reads the ports of a network's containers from Docker, by network ID. It is empty
+	// unless a network has a policy and egress=engine.
+	PortReaders map[string]string
 }
 
 // Read collects the facts, except for the version numbers. After an error, the result has all that could be read.
@@ -59,7 +65,18 @@ func Read(ctx context.Context, client engine.Client, plugin *engine.Managed) (Fa
 	f.Links = topology.Links
 	f.Firewall = sync.OnceValue(func() *rulediff.Firewall { return rulediff.Parse(hostrules.Read(ctx, true).Listings) })
 	routesErr := f.readVPNBypasses(ctx)
-	return f, errors.Join(settingsErr, engineErr, pluginErr, dnsErr, linksErr, routesErr)
+	readersErr := f.readPortReaders(ctx, client)
+	return f, errors.Join(settingsErr, engineErr, pluginErr, dnsErr, linksErr, routesErr, readersErr)
+}
+
+func (f *Facts) readPortReaders(ctx context.Context, client engine.Client) error {
+	mayLosePorts := func(n status.Network) bool { return n.Egress == record.EgressEngine && n.Options["policy"] != "" }
+	if !slices.ContainsFunc(f.Status.Networks, mayLosePorts) {
+		return nil
+	}
+	containers, err := client.Containers(ctx)
+	f.PortReaders = portreader.ByNetwork(containers)
+	return err
 }
 
 func (f *Facts) readEngine(ctx context.Context, client engine.Client, pluginName string) error {

@@ -27,6 +27,8 @@ var checks = []check{
 	{"1.3.0", clusterWithoutPassword},
 	{"1.3.0", swarmEncryptionWithoutPassword},
 	{"1.3.0", furtherNetworksBehindGateways},
+	{"1.3.0", findBypassedPolicies},
+	{"1.3.0", findEngineEgressInFiles},
 }
 
 // Notes returns what the user must know before the upgrade.
