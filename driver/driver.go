@@ -19,6 +19,7 @@ import (
 	"github.com/weftnet/weft/driver/internal/parentchange"
 	"github.com/weftnet/weft/driver/internal/reprobe"
 	"github.com/weftnet/weft/driver/internal/routerchange"
+	"github.com/weftnet/weft/driver/internal/savedpolicy"
 	"github.com/weftnet/weft/driver/internal/savedports"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy"
@@ -74,9 +75,10 @@ type Driver struct {
 	deletions     chan deletion     // deletions is the queue that Sweep reads.
 
 	// These tables have their own locks.
-	savedPorts *savedports.Table // savedPorts has the ports of `weft publish`.
-	lastGroups *lastgroups.Table // lastGroups has the policy groups of container names.
-	known      knownaddrs.Table  // known has the last holder of each LAN address.
+	savedPorts    *savedports.Table  // savedPorts has the ports of `weft publish`.
+	lastGroups    *lastgroups.Table  // lastGroups has the policy groups of container names.
+	savedPolicies *savedpolicy.Table // savedPolicies has the policies of `weft policy set` that outlive their networks.
+	known         knownaddrs.Table   // known has the last holder of each LAN address.
 
 	// These flags are atomic because calls about different networks, which share no lock, use them in parallel.
 	sweeping     atomic.Bool // sweeping is set while Sweep runs.

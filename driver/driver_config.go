@@ -10,6 +10,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/driver/internal/lastgroups"
+	"github.com/weftnet/weft/driver/internal/savedpolicy"
 	"github.com/weftnet/weft/driver/internal/savedports"
 	"github.com/weftnet/weft/driver/lease"
 	"github.com/weftnet/weft/driver/mode"
@@ -192,6 +193,8 @@ type IPAM struct {
 	// RequestedBy returns the name of the container for which the engine has just requested an address, or "" if the
 	// engine did not say.
 	RequestedBy func(lan string, subnet netip.Prefix, a netip.Addr) string
+	// NameOf returns the name of the container that has an address, or "". It may be nil.
+	NameOf func(lan string, subnet netip.Prefix, a netip.Addr) string
 	// Ownership returns the name of the other host that has come to own an assigned address, or "". unconfirmed means
 	// that the owner is not known yet. If Ownership is nil, all addresses are this host's.
 	Ownership func(lan string, subnet netip.Prefix, a netip.Addr) (newOwner string, unconfirmed bool)
@@ -254,6 +257,7 @@ func New(c Config) (*Driver, error) {
 		d.pacedLAN = plainLAN{c.Host}
 	}
 	d.lastGroups = lastgroups.New(c.Networks, d.hasNetwork)
+	d.savedPolicies = savedpolicy.New(c.Networks)
 	d.savedPorts = savedports.New(c.Networks, func() time.Time { return d.now() }, d.hasEndpoint)
 	return d, nil
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/weftnet/weft/driver/internal/egressswitch"
 	"github.com/weftnet/weft/driver/internal/lastgroups"
 	"github.com/weftnet/weft/driver/internal/portmove"
+	"github.com/weftnet/weft/driver/internal/savedpolicy"
 	"github.com/weftnet/weft/driver/internal/savedports"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
@@ -382,7 +383,7 @@ func (r *rig) synced() {
 			r.t.Fatal(err)
 		}
 		for _, rec := range list {
-			if !strings.HasPrefix(rec.Key, lastgroups.Prefix) {
+			if !strings.HasPrefix(rec.Key, lastgroups.Prefix) && !strings.HasPrefix(rec.Key, savedpolicy.Prefix) {
 				got[rec.Key] = string(rec.Value)
 			}
 		}
@@ -392,7 +393,7 @@ func (r *rig) synced() {
 	}
 }
 
-// empty checks that no object and no record is left, except the ports and groups that outlive their network.
+// empty checks that no object and no record is left, except the ports, groups and policies that outlive their network.
 func (r *rig) empty() {
 	r.t.Helper()
 	r.drain()
@@ -401,7 +402,8 @@ func (r *rig) empty() {
 		r.t.Errorf("left in the kernel:\n%s", t)
 	}
 	list := slices.DeleteFunc(r.records(), func(key string) bool {
-		return strings.HasPrefix(key, record.KeptPortsPrefix) || strings.HasPrefix(key, savedports.GrantsPrefix) || strings.HasPrefix(key, lastgroups.Prefix)
+		return strings.HasPrefix(key, record.KeptPortsPrefix) || strings.HasPrefix(key, savedports.GrantsPrefix) ||
+			strings.HasPrefix(key, lastgroups.Prefix) || strings.HasPrefix(key, savedpolicy.Prefix)
 	})
 	if len(list) > 0 {
 		r.t.Errorf("left in the stores: %s", strings.Join(list, ", "))

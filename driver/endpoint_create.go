@@ -34,6 +34,12 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 		}
 	}
 	if !r.repeated {
+		if err := d.restoreSavedPolicy(ctx, r.n.id, r.name); err != nil {
+			return none, err
+		}
+		if rec, exists := d.networkRecord(r.n.id); exists {
+			r.netRec.Options.Policy, r.netRec.PolicySet = rec.Options.Policy, rec.PolicySet
+		}
 		if err := d.checkEndpointMisreads(r.n, req); err != nil {
 			return none, err
 		}
@@ -66,6 +72,9 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 	}
 	defer unlock()
 	if err := d.completeEndpointLocked(r.n, &r.rec, r.options); err != nil {
+		return none, err
+	}
+	if err := d.trackContainerLocked(ctx, r); err != nil {
 		return none, err
 	}
 	if err := d.createEndpointLocked(ctx, r); err != nil {

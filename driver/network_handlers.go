@@ -41,7 +41,13 @@ func (d *Driver) handleCreateNetwork(ctx context.Context, req wire.CreateNetwork
 	if err := request.CheckID("network", req.NetworkID); err != nil {
 		return plugin.Empty{}, err
 	}
-	return plugin.Empty{}, d.createAsMeant(ctx, d.markIfSuccessor(req))
+	if err := d.createAsMeant(ctx, d.markIfSuccessor(req)); err != nil {
+		return plugin.Empty{}, err
+	}
+	if err := d.restoreSavedPolicy(ctx, req.NetworkID, ""); err != nil {
+		d.log.WithField("network", req.NetworkID).WithError(err).Warn("could not look for a saved policy; the first container tries again")
+	}
+	return plugin.Empty{}, nil
 }
 
 // createFromRequest parses the request, chooses the parent and the gateways, consults the LAN and the cluster, and
@@ -60,6 +66,7 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	if err != nil {
 		return err
 	}
+	policyOfOptions := n.Options.Policy
 	if err := d.admitNetwork(ctx, &n, lan, req); err != nil {
 		return err
 	}
@@ -69,6 +76,9 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	d.followParentsBeside(ctx, n)
 	if err := d.createNetwork(ctx, n); err != nil {
 		return err
+	}
+	if n.PolicySet != 0 {
+		d.trackAdoptedPolicy(ctx, n.ID, policyOfOptions)
 	}
 	d.noteCreatedSwarmNetwork(ctx, req)
 	d.notePoolUser(ctx, req)
@@ -149,7 +159,7 @@ func (d *Driver) admitOverlay(ctx context.Context, n *record.Network, req wire.C
 			return err
 		}
 	}
-	if err := d.admit(ctx, n); err != nil {
+	if err := d.admitWithSavedPolicy(ctx, n); err != nil {
 		return err
 	}
 	return d.chooseOverlayEgress(ctx, n, req)

@@ -32,7 +32,10 @@ func (d *Driver) SetPolicy(ctx context.Context, id string, p policy.Policy) erro
 	if err := d.checkPolicyApplies(n.rec, changed); err != nil {
 		return err
 	}
-	return d.setPolicyLocked(ctx, n, p, d.cluster.Timestamp())
+	if err := d.setPolicyLocked(ctx, n, p, d.cluster.Timestamp()); err != nil {
+		return err
+	}
+	return d.savedPolicies.Supersede(ctx, n.rec)
 }
 
 // NoteNetworkName records a network's name in Docker. If the network is removed with a policy of [Driver.SetPolicy], the
@@ -87,6 +90,9 @@ func (d *Driver) setPolicyLocked(ctx context.Context, n *network, p policy.Polic
 		}
 	}
 	defer d.advertise(n) // Advertise whichever policy is in effect afterwards.
+	if err := d.trackPolicy(ctx, n.id); err != nil {
+		return err
+	}
 	return d.changeOrRollBackLocked(ctx, n, rec)
 }
 

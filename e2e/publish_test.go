@@ -128,6 +128,7 @@ func TestPublishAddsPortsToRunningContainers(t *testing.T) {
 }
 
 // TestPublishedPortStaysClosedIfPolicyIsLost removes and creates a network as `docker compose down` and `up` do.
+// The policy of its options changes each time, and so wins over that of the command.
 func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 	t.Parallel()
 	const policy = "policy=closed\nallow any -> * tcp 80\n"
@@ -135,8 +136,11 @@ func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 	e.InstallPlugin(t, "engine.source="+e.Socket())
 	w := parity.NewWorld(t, e, harness.Driver)
 	w.Learn("gw.shop", "10.201.0.1") // reaches waits while the container sees a gateway as the source
+	deniedPort := 2000
 	up := func() {
-		e.Must(t, "network", "create", "-d", harness.Driver, "--subnet", "10.201.0.0/24", "shop")
+		deniedPort++
+		rule := fmt.Sprint("deny=* -> host tcp ", deniedPort)
+		e.Must(t, "network", "create", "-d", harness.Driver, "--subnet", "10.201.0.0/24", "-o", rule, "shop")
 		e.Run(t, "web", "--network", "shop")
 	}
 	down := func() {

@@ -256,6 +256,8 @@ const (
 	shopWithPolicy = `network --subnet 10.201.0.0/24 shop; start web --network shop
 printf 'policy=closed\nallow any -> * tcp 80\n' | weft policy set shop -
 weft publish web 8080:80`
+	// otherPolicy in a network's options keeps a saved policy from returning.
+	otherPolicy  = "-o 'deny=* -> host tcp 22'"
 	scrapeByPort = `echo 'scrape_configs: [{docker_sd_configs: [{}], relabel_configs: [
   {source_labels: [__meta_docker_port_private], regex: 9100, action: keep}]}]' >jobs.yml
 docker tag ` + harness.Image + ` prometheus
@@ -280,7 +282,7 @@ var policyCases = []remedyCase{
 	{
 		finding: "policy-lost",
 		setUp:   publishesUnderPolicy,
-		fault:   shell("docker rm -f web; docker network rm shop; network --subnet 10.201.0.0/24 shop; start web --network shop"),
+		fault:   shell("docker rm -f web; docker network rm shop; network --subnet 10.201.0.0/24 " + otherPolicy + " shop; start web --network shop"),
 		types:   []string{"printf "},
 		check:   inOrder(prints("weft policy show shop", "policy=closed"), lanReaches(harness.Host4+":8080", "web")),
 		undo:    forgetsShop,
@@ -289,7 +291,7 @@ var policyCases = []remedyCase{
 		finding: "policy-lost", when: "on a network with a space in its name",
 		setUp: shell("network --subnet 10.202.0.0/24 'my lab'; echo policy=closed | weft policy set 'my lab' -"),
 		fault: inOrder(
-			shell("docker network rm 'my lab'; network --subnet 10.202.0.0/24 other; ! weft doctor --json | grep policy-lost"),
+			shell("docker network rm 'my lab'; network --subnet 10.202.0.0/24 "+otherPolicy+" other; ! weft doctor --json | grep policy-lost"),
 			shell("docker network rm other; network --subnet 10.202.0.0/24 'my lab'")),
 		types: []string{"printf "},
 		fills: []string{"NETWORK", "'my lab'"},

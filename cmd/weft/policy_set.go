@@ -38,6 +38,7 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	if n.Name == terminal.Short(n.ID) { // The ID stands in for a name that is unsafe in a shell.
 		req.Name = p.engineNetwork(ctx, n.Name).DockerName()
 	}
+	p.describeNetwork(ctx, &req)
 	if list, err = p.policies(ctx, find, req); err != nil {
 		return err
 	}

@@ -46,7 +46,7 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 		"host/wireguard", "host/ipsec", bootKey, "history/",
 		instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self", rareSubnetsKey,
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
-		"pooluser/", "router/", "last-groups/", "network-name/",
+		"pooluser/", "router/", "last-groups/", "network-name/", "saved-policy/",
 		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
 	}

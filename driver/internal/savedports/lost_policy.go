@@ -1,6 +1,7 @@
 package savedports
 
 import (
+	"context"
 	"maps"
 	"time"
 
@@ -8,8 +9,8 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// A policy of `weft policy set` is deleted with its network. A [record.KeptPorts] without a container name and ports
-// saves the policy's text, so that the status can warn if the network's successor lacks it.
+// A policy of `weft policy set` does not always return to its network's successor: see package savedpolicy. A
+// [record.KeptPorts] without a container name and ports has the policy's text, so that the status can warn of that.
 
 // LostPolicyTime is how long the status warns of a lost policy.
 const LostPolicyTime = 30 * 24 * time.Hour
@@ -78,4 +79,19 @@ func (t *Table) LostPolicy(n Network) (text, name string) {
 		return "", ""
 	}
 	return last.Policy, name
+}
+
+// ForgetPolicy ends the warning about the policy of a removed network, given its name or its short ID. It reports whether
+// there was one. The network's ports keep their limits.
+func (t *Table) ForgetPolicy(ctx context.Context, word string, existing Networks) (found bool, err error) {
+	err = t.update(ctx, func(s *state) {
+		for key, k := range s.removed {
+			if len(k.Ports) == 0 && (word == s.removedName(key) || word == record.Short(networkOfKey(key))) {
+				delete(s.removed, key)
+				found = true
+			}
+		}
+		s.pruneNetworkNames(existing)
+	})
+	return found, err
 }

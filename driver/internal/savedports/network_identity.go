@@ -57,6 +57,14 @@ func (s *state) fixedSubnets(g *grant, n Network) []netip.Prefix {
 	})
 }
 
+// ChosenSubnets returns the subnets that a network does not have by chance. otherIPAM means that they may still be from
+// pools that the user has given to another IPAM than weft's.
+func (t *Table) ChosenSubnets(n Network) (subnets []netip.Prefix, otherIPAM bool) {
+	s := t.state.Load()
+	subnets = s.fixedSubnets(&grant{}, n)
+	return subnets, len(s.fixedSubnets(&grant{AutomaticPools: allAddresses}, n)) < len(subnets)
+}
+
 // inheritableSubnets returns the subnets by which a later network can replace n. Earlier releases did not record who
 // chose a subnet of weft's IPAM. For their networks, it is enough that the user writes it for the later one.
 func (s *state) inheritableSubnets(g *grant, n Network) []netip.Prefix {

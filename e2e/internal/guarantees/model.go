@@ -11,6 +11,7 @@ import (
 // model is what exists after the events so far.
 type model struct {
 	lanModel
+	savedPolicies
 	networks   map[string]*networkSpec // as weft policy set has left them
 	containers map[string]*container
 	published  map[string]bool     // the names for which weft publish was typed, and not weft unpublish
@@ -39,6 +40,7 @@ func newModel() *model {
 	return &model{
 		networks: map[string]*networkSpec{}, containers: map[string]*container{}, published: map[string]bool{}, card: firstCard,
 		pinned: map[attachment]bool{}, lanModel: lanModel{routerKind: byClientID, routerAddress: harness.Client4},
+		savedPolicies: newSavedPolicies(),
 	}
 }
 
@@ -157,6 +159,7 @@ func (c *container) canConnect(network string) bool {
 
 // apply records a possible event as if it succeeded.
 func (m *model) apply(e Event) {
+	m.savePolicy(e)
 	c := m.containers[e.Container]
 	switch e.Kind {
 	case up:
@@ -209,6 +212,7 @@ func (m *model) apply(e Event) {
 		m.card = otherCardName(m.card)
 	default: // The other events leave everything as it was.
 	}
+	m.restorePolicy(e)
 	m.applyOnLAN(e)
 }
 

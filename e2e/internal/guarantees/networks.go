@@ -90,6 +90,10 @@ type networkSpec struct {
 	anyRouter    bool              // the user has chosen no gateway
 	ipv6         ipv6Source
 
+	// These are only in the model. byCommand is set once the network surely has a policy of weft policy set, and
+	// maybeClosed while it may have got that of another network.
+	byCommand, maybeClosed bool
+
 	createdIn lanModel // only in the model: the LAN when the network was created
 }
 

@@ -192,6 +192,9 @@ func (r *runner) judgeRefusal(refusal error, name string, networks ...string) er
 		if s.segment == guestVLAN {
 			return r.model.vlanMissing
 		}
+		if s.segment == ownBridge && r.model.mayBeRefused(name) && strings.Contains(refusal.Error(), "weft policy forget") {
+			return true
+		}
 		at := attachment{name, network}
 		if r.followsRuns(network) {
 			defer r.noteRefusal(at)

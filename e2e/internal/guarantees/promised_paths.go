@@ -44,7 +44,7 @@ func (m *model) pathToNetwork(from, network string) verdict {
 	case n.closed:
 		return mustBeClosed
 	case member, from == hostParty && n.tenant == "":
-		return mustBeOpen
+		return m.unlessMaybeClosed(network, mustBeOpen)
 	default:
 		return mustBeClosed
 	}
@@ -82,7 +82,7 @@ func (m *model) admitsClients(network string) bool {
 func (m *model) pathToGivenPort(name string) verdict {
 	c := m.containers[name]
 	if c.givenPort && m.admitsClients(c.gatewayNetwork()) {
-		return m.overCable()
+		return m.unlessMaybeClosed(c.gatewayNetwork(), m.overCable())
 	}
 	return mustBeClosed
 }
@@ -156,6 +156,9 @@ func (g *addedPortGrant) follow(m *model, name string, e Event) {
 	case e.Kind == connect && e.Container == name, m.losesRecords(e):
 		g.promisedOn = ""
 	}
+	if n := m.networks[g.promisedOn]; n != nil && (n.closed || n.maybeClosed) {
+		g.promisedOn = ""
+	}
 	if c != nil {
 		g.spread(c)
 	}
@@ -188,7 +191,7 @@ func (p addedPorts) path(m *model, name string) verdict {
 	case !slices.ContainsFunc(c.networks, open):
 		return mustBeClosed
 	case slices.Equal(c.networks, []string{grant.promisedOn}):
-		return m.overCable()
+		return m.unlessMaybeClosed(grant.promisedOn, m.overCable())
 	default:
 		return mayBeOpen
 	}

@@ -191,6 +191,20 @@ func (e *Engine) SetPolicy(tb testing.TB, network, policy string) {
 	}
 }
 
+// ForgetPolicies deletes the policies that removed networks have left, so that they do not return in a later test.
+func (e *Engine) ForgetPolicies(tb testing.TB) {
+	tb.Helper()
+	status, err := e.Status()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	for _, p := range status.RemovedPolicies {
+		if _, err := e.Weft(tb, "policy", "forget", p.Name); err != nil {
+			tb.Fatal(err)
+		}
+	}
+}
+
 // PolicySetter returns a function that replaces a network's policy. The function does not call the engine or fail the
 // test.
 func (e *Engine) PolicySetter(tb testing.TB, network string) func(policy string) error {

@@ -31,10 +31,11 @@ type Status struct {
 		Addresses                []string
 		Ports                    []Published
 	}
-	Pools        []pool
-	StaticRanges []struct{ Range string }
-	Unclaimed    []string
-	Drift        struct {
+	RemovedPolicies []struct{ Name string }
+	Pools           []pool
+	StaticRanges    []struct{ Range string }
+	Unclaimed       []string
+	Drift           struct {
 		Checked    time.Time
 		Error      string
 		Repaired   []string

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/netip"
 
+	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/internal/admin"
@@ -158,10 +159,16 @@ func (p *components) policies(ctx context.Context, req PolicyRequest) (any, erro
 		if err != nil {
 			return nil, err
 		}
-		if err := p.driver.NoteNetworkName(ctx, req.Network, req.Name); err != nil {
+		description := driver.NetworkDescription{Name: req.Name, Project: req.Project, SubnetsChosen: req.SubnetsChosen, Containers: req.Containers}
+		if err := p.driver.DescribeNetwork(ctx, req.Network, description); err != nil {
 			return nil, err
 		}
 		if err := p.driver.SetPolicy(ctx, req.Network, rules); err != nil {
+			return nil, err
+		}
+	}
+	if req.Forget != "" {
+		if err := p.driver.ForgetPolicy(ctx, req.Forget); err != nil {
 			return nil, err
 		}
 	}

@@ -45,6 +45,12 @@ type PolicyRequest struct {
 	Network string `json:",omitempty"`
 	Policy  string `json:",omitempty"`
 	Name    string `json:",omitempty"` // the network's name in Docker, if the command knows it
+	// These fields are those of [driver.NetworkDescription].
+	Project       string              `json:",omitempty"`
+	SubnetsChosen bool                `json:",omitempty"`
+	Containers    map[string][]string `json:",omitempty"`
+	// Forget is the name or short ID of a removed network whose policy is to be deleted.
+	Forget string `json:",omitempty"`
 }
 
 // SecretRequest is the request of `weft secret`.

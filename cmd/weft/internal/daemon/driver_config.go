@@ -88,6 +88,7 @@ func (p *components) ipamCalls() driver.IPAM {
 			return p.ipam.Bind(ctx, q, chosenMAC)
 		},
 		RequestedBy: func(lan string, subnet netip.Prefix, a netip.Addr) string { return p.ipam.RequestedBy(lan, subnet, a) },
+		NameOf:      func(lan string, subnet netip.Prefix, a netip.Addr) string { return p.ipam.NameOf(lan, subnet, a) },
 		KeepTime:    func(lan string, subnet netip.Prefix) (time.Duration, bool) { return p.ipam.KeepTime(lan, subnet) },
 		Chosen: func(subnet netip.Prefix, gateway netip.Addr) (bool, bool, bool) {
 			return p.ipam.Chosen(subnet, gateway)

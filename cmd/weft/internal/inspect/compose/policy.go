@@ -9,7 +9,7 @@ import (
 )
 
 // PolicyReason says why a policy belongs in the Compose file, and where.
-const PolicyReason = "`docker compose down` removes the network, and with it a policy of `weft policy set`.\n" +
+const PolicyReason = "After `docker compose down` and `up`, weft cannot restore every policy of `weft policy set`.\n" +
 	"To keep the policy, give the network these options in the Compose file, in place of its earlier policy:"
 
 // PolicyOptions returns the lines that give a network a policy, indented as below the network's name.

@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// checkPoliciesByCommand finds policies set with `weft policy set`, which are lost when their network is removed.
+// checkPoliciesByCommand finds policies set with `weft policy set`, which do not always outlive their network.
 func checkPoliciesByCommand(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {

@@ -108,7 +108,7 @@ var containerKinds = map[Code]Kind{
 	},
 	PolicyTemporary: {
 		Severity: Note, Title: "a policy is not in its network's options",
-		Follows: "when the network is removed and created again, the policy is lost, and traffic that it blocked is allowed",
+		Follows: "when the network is removed and created again, the policy returns only if it opens nothing and weft recognizes the network",
 		Do:      "write the policy into the network's options",
 	},
 	WayOutBypassed: {
