@@ -29,6 +29,7 @@ var checks = []check{
 	{"1.3.0", furtherNetworksBehindGateways},
 	{"1.3.0", findBypassedPolicies},
 	{"1.3.0", findEngineEgressInFiles},
+	{"1.3.0", policiesThatReturn},
 }
 
 // Notes returns what the user must know before the upgrade.

@@ -1,0 +1,47 @@
+package upgradenotes
+
+import (
+	"fmt"
+
+	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/plugin"
+)
+
+// policiesThatReturn names the networks whose policy of `weft policy set` closes more than their options. After they are
+// removed and created again, it returns, or their containers are refused.
+func policiesThatReturn(f Facts) (notes []string) {
+	for _, p := range f.Policies {
+		n, found := f.network(p.ID)
+		if !found || p.Set.IsZero() || n.Scope == "swarm" {
+			continue
+		}
+		byCommand, err := policy.Parse(p.Policy)
+		ofOptions := policyOfOptions(n)
+		if err != nil || ofOptions.Within(byCommand) {
+			continue
+		}
+		effect := "gets that policy back"
+		if !byCommand.Within(ofOptions) {
+			effect = "refuses its containers, because that policy also opens paths"
+		}
+		notes = append(notes, fmt.Sprintf("%s has a policy of `weft policy set` that closes more than its options. "+
+			"Once it is removed and created again, it %s. Write the policy that you want into its options, "+
+			"and apply the same with `weft policy set`; `weft doctor` prints the lines for the present one", subject(n), effect))
+	}
+	return notes
+}
+
+// policyOfOptions returns the policy with which a network was created.
+func policyOfOptions(n engine.Network) policy.Policy {
+	generic := map[string]any{}
+	for key := range record.PolicyOptions(policy.Policy{}) {
+		if value, set := n.Options[key]; set {
+			generic[key] = value
+		}
+	}
+	options := record.RespellOptions(map[string]any{plugin.OptionGeneric: generic})
+	parsed, _ := record.ParseNetworkOptions(options, []string{record.ModeBridge}, record.ModeBridge) // The plugin has accepted them.
+	return parsed.Options.Policy
+}
