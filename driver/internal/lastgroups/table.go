@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -65,7 +66,7 @@ func (t *Table) Load(ctx context.Context) error {
 }
 
 // Join records that a container joins a network with the groups of its option, and returns them. If there are none, it
-// returns the name's last groups.
+// returns the name's last groups. These include the network's default if they are from a network that looked different.
 func (t *Table) Join(ctx context.Context, name string, n Network, groups []string, now time.Time) ([]string, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -74,6 +75,11 @@ func (t *Table) Join(ctx context.Context, name string, n Network, groups []strin
 		groups = h.groupsOn(n)
 		if !n.usesGroups() {
 			return groups, nil
+		}
+		// The network has another default and no rule for the stray groups, but it may get one. Nothing is recorded, so that
+		// it may still replace theirs.
+		if stray := h.strayGroups(n); len(groups) == 0 && len(stray) > 0 && !h.hadLookalike(n) {
+			return slices.Concat(n.Defaults, stray), nil
 		}
 	}
 	h.Version = store.RecordVersion

@@ -35,7 +35,13 @@ func TestNameReturnsToItsLastGroups(t *testing.T) {
 		"edited twice":    {{"A", "A", "", "cam", "cam", "cam"}, {"B", "B", "", "cam db", "", "cam"}, {"C", "C", "rest", "cam", "", "cam"}},
 		"policy returns":  {{"A", "A", "", "cam", "cam", "cam"}, {"B", "B", "", "", "", "cam"}, {"C", "C", "", "cam", "", "cam"}},
 		"edit reverted":   {{"A", "A", "", "cam", "", ""}, {"B", "B", "", "cam db", "cam", "cam"}, {"C", "C", "", "cam", "", "cam"}},
-		"unrelated one":   {{"A", "A", "", "cam", "cam", "cam"}, {"B", "B", "rest", "rest", "", ""}},
+		"another default": {
+			{"A", "A", "", "cam", "cam", "cam"}, {"B", "B", "rest", "rest", "", "rest cam"}, {"B", "B", "rest", "cam rest", "", "cam"},
+		},
+		"second one removed later": {
+			{"AB", "A", "", "cam", "cam", "cam"}, {"AB", "B", "", "db", "", ""}, {"B", "B", "", "db", "db", "db"},
+			{"C", "C", "", "cam", "", "cam"},
+		},
 		"two recreated": {
 			{"AB", "A", "", "cam", "cam", "cam"}, {"AB", "B", "rest", "cam rest", "", ""},
 			{"CD", "D", "rest", "cam rest", "", ""}, {"CD", "C", "", "cam db", "", "cam"},
