@@ -187,10 +187,10 @@ func (u *siteUser) emptiesHosts() {
 	u.t.Helper()
 	for i, e := range u.hosts {
 		u.at(i).runs("docker ps -aq | xargs -r docker rm -f; docker network prune -f")
-		e.ForgetPolicies(u.t)
 		if err := os.RemoveAll(u.at(i).project().dir); err != nil {
 			u.t.Error(err)
 		}
 		e.CheckIdle(u.t)
+		e.ForgetPolicies(u.t)
 	}
 }

@@ -194,13 +194,15 @@ func (e *Engine) SetPolicy(tb testing.TB, network, policy string) {
 // ForgetPolicies deletes the policies that removed networks have left, so that they do not return in a later test.
 func (e *Engine) ForgetPolicies(tb testing.TB) {
 	tb.Helper()
-	status, err := e.Status()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	for _, p := range status.RemovedPolicies {
-		if _, err := e.Weft(tb, "policy", "forget", p.Name); err != nil {
+	for _, plugin := range e.plugins(tb) {
+		status, err := plugin.Status()
+		if err != nil {
 			tb.Fatal(err)
+		}
+		for _, p := range status.RemovedPolicies {
+			if _, err := plugin.Weft(tb, "policy", "forget", p.Name); err != nil {
+				tb.Fatal(err)
+			}
 		}
 	}
 }
