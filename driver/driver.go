@@ -61,6 +61,7 @@ type Driver struct {
 	engineRunning      func() bool
 	checkNewOverlay    func() error
 	names              func(ctx context.Context, network string) ([]listing.Container, error)
+	publishPolicies    func([]record.Network)
 	removeSubInterface func(ctx context.Context, parent string, a netip.Addr) error
 
 	// These channels lead to the background loops.

@@ -122,6 +122,8 @@ type Config struct {
 	CheckNewOverlay func() error
 	// RoutedGroups is nil if the groups of routed networks hold on this host only.
 	RoutedGroups routedGroups
+	// PublishSavedPolicies advertises the policies of a swarm's overlays that this node no longer has. It may be nil.
+	PublishSavedPolicies func([]record.Network)
 	// Swarm is nil if networks are local to this host (scope local).
 	Swarm allocator
 	// BootID identifies the host's present boot. If it is empty, the driver drops no networks of a swarm, and needs
@@ -252,6 +254,7 @@ func New(c Config) (*Driver, error) {
 		lentPortsDue: make(chan struct{}, 1), reprobeDue: make(chan struct{}, 1),
 		hookDue: c.HookDue, hostFirewall: c.HostFirewall, hostBinding: c.HostBinding, dnsDefaultRoute: c.DNSDefaultRoute, routed: c.RoutedGroups,
 		bootID: c.BootID, engineRunning: c.EngineRunning, checkNewOverlay: c.CheckNewOverlay,
+		publishPolicies: c.PublishSavedPolicies,
 	}
 	if d.pacedLAN == nil {
 		d.pacedLAN = plainLAN{c.Host}

@@ -45,6 +45,7 @@ func (d *Driver) DescribeNetwork(ctx context.Context, id string, description Net
 func (d *Driver) ForgetPolicy(ctx context.Context, word string) error {
 	d.change.Lock()
 	defer d.change.Unlock()
+	defer d.advertiseSavedPoliciesLocked()
 	saved, err := d.savedPolicies.Forget(ctx, word)
 	if err != nil {
 		return err
@@ -128,10 +129,11 @@ func (d *Driver) trackAdoptedPolicy(ctx context.Context, id string, ofOptions po
 }
 
 // TrackPolicies records the containers that run under policies of `weft policy set`, which an earlier release may have
-// started. It must run after the IPAM has loaded its pools.
+// started, and advertises the saved policies. It must run after the IPAM has loaded its pools.
 func (d *Driver) TrackPolicies(ctx context.Context) error {
 	d.change.Lock()
 	defer d.change.Unlock()
+	defer d.advertiseSavedPoliciesLocked()
 	all := d.policyNetworks()
 	for id, n := range all {
 		if n.PolicySet == 0 {
@@ -161,7 +163,16 @@ func (d *Driver) savePolicyOfRemovedNetworkLocked(ctx context.Context, n *networ
 	if n.rec.PolicySet != 0 {
 		running = slices.Collect(maps.Keys(d.networksByContainer()))
 	}
+	defer d.advertiseSavedPoliciesLocked()
 	return d.savedPolicies.Remove(ctx, d.policyNetworks(), n.id, running, d.now())
+}
+
+// advertiseSavedPoliciesLocked offers the other nodes of a swarm the policies of the overlays that this one no longer has.
+// The caller holds d.change.
+func (d *Driver) advertiseSavedPoliciesLocked() {
+	if d.publishPolicies != nil {
+		d.publishPolicies(d.savedPolicies.OfSwarmOverlays())
+	}
 }
 
 // admitWithSavedPolicy checks a new overlay against the cluster. Other hosts may have restored a saved policy already,
@@ -194,6 +205,7 @@ func (d *Driver) restoreSavedPolicy(ctx context.Context, id, container string) e
 	if n == nil || n.deleting {
 		return nil
 	}
+	defer d.advertiseSavedPoliciesLocked()
 	all := d.policyNetworks()
 	m, err := d.savedPolicies.Match(all, id, container)
 	if err != nil {

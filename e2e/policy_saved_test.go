@@ -11,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/remedy"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // twoPortProject publishes the ports 80 and 81 on an automatic subnet, with these options of the network.
@@ -113,4 +114,37 @@ func TestPolicyOfCommandOutlastsComposeDownAndUp(t *testing.T) {
 		shop.must(t, onlyPort81, "up", "-d")
 		shop.wantOnly(t, c.port)
 	}
+}
+
+func TestPolicyOfCommandFollowsTaskToNodeThatNeverHadNetwork(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "a swarm; before landing, see TestSwarmNetworkReturnsToNodeWithItsPolicy in driver")
+	hosts := harness.NewMembers(t, 2)
+	for _, e := range hosts {
+		e.InstallPlugin(t, "SCOPE=global")
+	}
+	manager, worker := hosts[0], hosts[1]
+	manager.InitSwarm(t)
+	worker.JoinSwarm(t, manager, "worker")
+	manager.Must(t, "network", "create", "-d", harness.Driver, "--subnet", "10.44.0.0/24", "green")
+	runOn := func(node *harness.Engine, role string) {
+		manager.Must(t, "service", "create", "--detach", "--no-resolve-image", "--name", role, "--network", "green",
+			"--endpoint-mode", "dnsrr", "--stop-grace-period", "0s", "--constraint", "node.role=="+role, harness.Image)
+		harness.Members{node}.Tasks(t, role, "green")
+	}
+	runOn(worker, "worker")
+	worker.SetPolicy(t, "green", "policy=closed\n")
+	manager.Must(t, "service", "rm", "worker")
+	waittest.Until(t, "no node has the network", func() bool {
+		status, err := worker.Status()
+		return err == nil && len(status.Networks) == 0
+	})
+
+	runOn(manager, "manager")
+	status, err := manager.Status()
+	if err != nil || len(status.Networks) != 1 || status.Networks[0].Options["policy"] != "closed" {
+		t.Errorf("the manager's networks: %+v, %v", status.Networks, err)
+	}
+	manager.Must(t, "service", "rm", "manager")
+	hosts.Disband(t)
 }

@@ -94,7 +94,7 @@ func (c *Cluster) Admit(ctx context.Context, n *record.Network) error {
 			return fmt.Errorf("VNI %d: host %s has it %s; set the same --ipam-driver and --ipam-opt on both, or give another vni", n.VNI, p.Name, differs)
 		}
 	}
-	return c.admitPolicy(n, others)
+	return c.admitPolicy(n, c.withSavedPolicies(ctx, *n, others))
 }
 
 // queryHosts queries the other hosts for their advertisements of a network. It logs errors and returns the responses so

@@ -82,7 +82,9 @@ func (c *Cluster) sharedNetworks() (ids []string) {
 		ids = append(ids, n.rec.ID)
 	}
 	for _, n := range c.routed {
-		ids = append(ids, n.id)
+		if n.id != savedPolicyID {
+			ids = append(ids, n.id)
+		}
 	}
 	return ids
 }

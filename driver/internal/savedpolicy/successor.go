@@ -101,18 +101,34 @@ func (t *Table) Commit(ctx context.Context, all Networks, m Match) error {
 	return t.pruneLocked(ctx, all)
 }
 
-// ForOverlay returns the saved policy that a new overlay with these options will get, or nil.
+// ForOverlay returns the saved policy that a new overlay outside a swarm will get, or nil.
 func (t *Table) ForOverlay(n record.Network) (*Saved, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	options := fingerprint{Policy: policyDigest(n.Options.Policy)}
 	for _, key := range t.removedLocked() {
 		e := t.entries[key]
-		if n.Options.VNI != 0 && e.precedes(key, n) && e.awaitsPlace(key, n) && e.Fingerprint.samePolicy(options) {
+		if n.Options.VNI != 0 && !swarm.IsNetwork(n.ID) && e.precedes(key, n) && e.awaitsPlace(key, n) && e.Fingerprint.samePolicy(options) {
 			return e.lackedBy(key, Network{Network: n}, successor)
 		}
 	}
 	return nil, nil
+}
+
+// OfSwarmOverlays returns the ID and the policy of a swarm's overlays that have not returned, the last removed first.
+func (t *Table) OfSwarmOverlays() (list []record.Network) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, key := range t.removedLocked() {
+		e := t.entries[key]
+		if !swarm.IsNetwork(idOf(key)) || e.Removed.VNI == 0 || e.Removed.Successor != "" || len(list) == maxSwarmOverlays {
+			continue
+		}
+		if p, err := policy.Parse(e.Removed.Policy); err == nil {
+			list = append(list, record.Network{ID: idOf(key), Options: record.Options{Policy: p}, PolicySet: e.Removed.PolicySet})
+		}
+	}
+	return list
 }
 
 // precedes reports whether an entry's network was removed before n was created, and n may replace it. A swarm's network
@@ -159,7 +175,7 @@ func (e entry) awaitsSuccessor(key string, all Networks) bool {
 		return false
 	}
 	for _, c := range e.Containers {
-		if !c.Returned || slices.ContainsFunc(c.Unvisited, all.has) {
+		if !swarm.IsNetwork(idOf(key)) && (!c.Returned || slices.ContainsFunc(c.Unvisited, all.has)) {
 			return true
 		}
 	}
@@ -254,14 +270,16 @@ func (e entry) isPolicyOf(f fingerprint) bool {
 	return err == nil && policyDigest(p) == f.Policy
 }
 
-// lackedBy returns the entry's policy if it closes anything on n, and else nil.
+// lackedBy returns the entry's policy if it closes anything on n, or n is the same network of a swarm. Otherwise it
+// returns nil.
 func (e entry) lackedBy(key string, n Network, r relation) (*Saved, error) {
 	// Only a policy from another host can be older than the saved one.
 	if n.PolicySet != 0 && (n.VNI == 0 || n.PolicySet >= e.Removed.PolicySet) {
 		return nil, nil
 	}
 	p, err := policy.Parse(e.Removed.Policy)
-	if err != nil || n.Options.Policy.Within(p) {
+	sameNetwork := swarm.IsNetwork(n.ID)
+	if err != nil || !sameNetwork && n.Options.Policy.Within(p) {
 		return nil, err
 	}
 	s := &Saved{ID: idOf(key), Policy: p, PolicySet: e.Removed.PolicySet}
@@ -269,7 +287,7 @@ func (e entry) lackedBy(key string, n Network, r relation) (*Saved, error) {
 	switch {
 	case r == undecidable:
 		s.Obstacle = errUnsure
-	case !swarm.IsNetwork(n.ID) && !p.Within(n.Options.Policy):
+	case !sameNetwork && !p.Within(n.Options.Policy):
 		s.Obstacle = errOpens
 	}
 	return s, nil

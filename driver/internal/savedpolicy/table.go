@@ -25,6 +25,8 @@ const (
 	Prefix = "saved-policy/"
 	// maxRemoved limits the records of removed networks. They do not expire, because that would open paths.
 	maxRemoved = 1024
+	// maxSwarmOverlays limits the policies that a node advertises. It never learns that a swarm has removed a network for good.
+	maxSwarmOverlays = 64
 	// maxContainers limits the names in one record, because Docker does not say which containers are removed.
 	maxContainers = 1024
 )

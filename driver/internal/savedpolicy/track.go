@@ -11,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/generatedname"
+	"github.com/weftnet/weft/internal/swarm"
 )
 
 // This file keeps the entry of a network from `weft policy set` until the network is removed.
@@ -154,7 +155,9 @@ func (t *Table) Remove(ctx context.Context, all Networks, id string, running []s
 	e := t.entries[n.key()].clone()
 	e.Fingerprint = t.fingerprintLocked(n)
 	p := n.Options.Policy
-	if n.PolicySet == 0 || p.Zero() || policyDigest(p) == e.Fingerprint.Policy {
+	// In a swarm, a policy that closes nothing must still hide the earlier ones that other nodes have saved.
+	closesNothing := !swarm.IsNetwork(id) && (p.Zero() || policyDigest(p) == e.Fingerprint.Policy)
+	if n.PolicySet == 0 || closesNothing || e.Removed != nil {
 		return t.pruneLocked(ctx, others)
 	}
 	e.Removed = &removal{
