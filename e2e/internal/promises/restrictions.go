@@ -62,7 +62,7 @@ var withPolicies = []Mode{Bridge, Overlay, Routed, ExistingBridge}
 // Restrictions has the promises of docs/policy.md, docs/egress.md and docs/options.md.
 var Restrictions = []Restriction{
 	{
-		Name: "internal", Modes: []Mode{Bridge, Overlay, ExistingBridge, Macvlan}, internal: true,
+		Name: "internal", Modes: []Mode{Bridge, Overlay, Macvlan}, internal: true,
 		closed: slices.Concat(outward, external), open: kinds(toSibling), holdsWithoutFirewall: true,
 	},
 	{
