@@ -20,9 +20,6 @@ import (
 // and then locks the network to complete the record and create the endpoint.
 func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndpointRequest) (wire.CreateEndpointResponse, error) {
 	var none wire.CreateEndpointResponse
-	if err := d.switchToDriverEgress(ctx, req.NetworkID); err != nil {
-		return none, err
-	}
 	r, err := d.parseEndpoint(req)
 	if err != nil {
 		return none, err
@@ -37,8 +34,11 @@ func (d *Driver) handleCreateEndpoint(ctx context.Context, req plugin.CreateEndp
 		if err := d.restoreSavedPolicy(ctx, r.n.id, r.name); err != nil {
 			return none, err
 		}
+		if err := d.switchToDriverEgress(ctx, r.n.id); err != nil { // The restored policy may need it.
+			return none, err
+		}
 		if rec, exists := d.networkRecord(r.n.id); exists {
-			r.netRec.Options.Policy, r.netRec.PolicySet = rec.Options.Policy, rec.PolicySet
+			r.netRec = rec
 		}
 		if err := d.checkEndpointMisreads(r.n, req); err != nil {
 			return none, err
