@@ -13,8 +13,8 @@ func (f Facts) hasPassword() bool {
 
 func (f Facts) isForSwarm() bool { return f.Settings["SCOPE"] == "global" }
 
-// clusterWithoutPassword finds a cluster that no further host can join with the same settings.
-func clusterWithoutPassword(f Facts) []string {
+// findClusterWithoutPassword finds a cluster that no further host can join with the same settings.
+func findClusterWithoutPassword(f Facts) []string {
 	if f.hasPassword() || f.isForSwarm() || f.Settings["PEERS"] == "" {
 		return nil
 	}
@@ -23,9 +23,9 @@ func clusterWithoutPassword(f Facts) []string {
 		"choose one password, and on all hosts run `weft set SECRET=PASSWORD`"}
 }
 
-// swarmEncryptionWithoutPassword finds the encrypted networks of a swarm without SECRET, and a default that would make
-// all new ones encrypted.
-func swarmEncryptionWithoutPassword(f Facts) (notes []string) {
+// findSwarmEncryptionWithoutPassword finds the encrypted networks of a swarm without SECRET, and a default that would
+// make all new ones encrypted.
+func findSwarmEncryptionWithoutPassword(f Facts) (notes []string) {
 	if f.hasPassword() || !f.isForSwarm() {
 		return nil
 	}

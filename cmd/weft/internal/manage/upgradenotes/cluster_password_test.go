@@ -25,7 +25,7 @@ func TestNotesNameWhatNeedsAPassword(t *testing.T) {
 		n := engine.Network{Name: "green"}
 		n.Options = map[string]string{"encrypted": c.encrypted}
 		f := Facts{Settings: c.settings, Networks: []engine.Network{n}}
-		got := strings.Join(append(clusterWithoutPassword(f), swarmEncryptionWithoutPassword(f)...), "\n")
+		got := strings.Join(append(findClusterWithoutPassword(f), findSwarmEncryptionWithoutPassword(f)...), "\n")
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%v, encrypted=%s: got %q, want %q", c.settings, c.encrypted, got, c.want)
 		}

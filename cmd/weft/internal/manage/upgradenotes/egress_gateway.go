@@ -48,8 +48,8 @@ func (f Facts) pluginNetwork(id string) status.Network {
 	return f.Status.Networks[i]
 }
 
-// furtherNetworksBehindGateways names the containers that can bypass their egress gateway through another network.
-func furtherNetworksBehindGateways(f Facts) (notes []string) {
+// findFurtherNetworksBehindGateways names the containers that can bypass their egress gateway through another network.
+func findFurtherNetworksBehindGateways(f Facts) (notes []string) {
 	for _, c := range f.Engine.Containers {
 		behind, found := f.gatewayNetworkOf(c)
 		if !found {

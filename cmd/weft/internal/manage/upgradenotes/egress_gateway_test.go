@@ -31,7 +31,7 @@ func TestNotesNameFurtherNetworksBehindEgressGateway(t *testing.T) {
 			{ID: "private", Options: map[string]string{"egress": "group:vpn"}}, {ID: "proxy", Mode: record.ModeBridge, Egress: record.EgressDriver},
 		}
 		f.Status.Endpoints = []status.Endpoint{{ID: "in", WayOut: c.isGateway}}
-		notes := furtherNetworksBehindGateways(f)
+		notes := findFurtherNetworksBehindGateways(f)
 		if len(notes) != len(c.want) {
 			t.Errorf("%s: %q, want %q", name, notes, c.want)
 			continue

@@ -83,7 +83,8 @@ func (f Facts) overlapsOtherNetwork(own status.Network) bool {
 	})
 }
 
-// findEngineEgressInFiles names the networks of Compose and of swarms that their options would not give back as they are.
+// findEngineEgressInFiles names the networks of Compose and of swarms that their options would not give back as they
+// are.
 func findEngineEgressInFiles(f Facts) (notes []string) {
 	for _, own := range f.Status.Networks {
 		n, found := f.network(own.ID)

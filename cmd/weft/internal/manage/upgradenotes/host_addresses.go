@@ -7,9 +7,9 @@ import (
 	"github.com/weftnet/weft/driver/policy/matrix"
 )
 
-// closedHostAddresses names the networks whose policy closes a path between containers and a host at addresses that it
-// did not cover before: those of `weft expose` on other hosts, and those that containers have from the LAN's router.
-func closedHostAddresses(f Facts) (notes []string) {
+// findClosedHostAddresses names the networks whose policy closes a path between containers and a host at addresses that
+// it did not cover before: those of `weft expose` on other hosts, and those that containers have from the LAN's router.
+func findClosedHostAddresses(f Facts) (notes []string) {
 	for _, shown := range f.Policies {
 		n, found := f.network(shown.ID)
 		cells, err := shown.Matrix()

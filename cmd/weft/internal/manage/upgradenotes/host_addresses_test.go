@@ -23,7 +23,7 @@ func TestNoteNamesPoliciesThatCloseFurtherAddressesOfHosts(t *testing.T) {
 	} {
 		n := engine.Network{ID: "n1", Name: "shop"}
 		n.EnableIPv6, n.Options = true, map[string]string{"bridge": c.bridge}
-		notes := closedHostAddresses(Facts{Networks: []engine.Network{n}, Policies: []matrix.Network{{ID: "n1", Policy: c.policy, Members: c.members}}})
+		notes := findClosedHostAddresses(Facts{Networks: []engine.Network{n}, Policies: []matrix.Network{{ID: "n1", Policy: c.policy, Members: c.members}}})
 		if got := strings.Join(notes, ""); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, notes)
 		}

@@ -6,8 +6,8 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 )
 
-// mistakenGroups names the Compose networks whose rules have a group such as wan, or deny the name of a site.
-func mistakenGroups(f Facts) (notes []string) {
+// findMistakenGroups names the Compose networks whose rules have a group such as wan, or deny the name of a site.
+func findMistakenGroups(f Facts) (notes []string) {
 	for _, n := range f.Networks {
 		var typed policy.Policy
 		typed.Allow, _ = policy.ParseRules(n.Options["allow"]) // An absent option yields no rules.

@@ -13,7 +13,7 @@ func TestNoteNamesComposeNetworkWithMistakenGroup(t *testing.T) {
 		n.Labels.ComposeProject, n.Options = project, map[string]string{"deny": deny}
 		return n
 	}
-	notes := mistakenGroups(Facts{Networks: []engine.Network{
+	notes := findMistakenGroups(Facts{Networks: []engine.Network{
 		network("shop_iot", "shop", "* -> wan"), network("shop_back", "shop", "* -> internet"), network("typed", "", "* -> wan"),
 	}})
 	if len(notes) != 1 || !strings.Contains(notes[0], "shop_iot") || !strings.Contains(notes[0], "write internet") {

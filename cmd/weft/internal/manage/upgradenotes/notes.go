@@ -18,18 +18,18 @@ type check struct {
 }
 
 var checks = []check{
-	{"1.3.0", mistakenGroups},
-	{"1.3.0", clientsOfLANContainers},
-	{"1.3.0", closedOnLinkPrefixes},
-	{"1.3.0", networksLosingDNS},
-	{"1.3.0", closedHostAddresses},
-	{"1.3.0", tunnelsPastVPN},
-	{"1.3.0", clusterWithoutPassword},
-	{"1.3.0", swarmEncryptionWithoutPassword},
-	{"1.3.0", furtherNetworksBehindGateways},
+	{"1.3.0", findMistakenGroups},
+	{"1.3.0", findClientsOfLANContainers},
+	{"1.3.0", findClosedOnLinkPrefixes},
+	{"1.3.0", findNetworksLosingDNS},
+	{"1.3.0", findClosedHostAddresses},
+	{"1.3.0", findTunnelsPastVPN},
+	{"1.3.0", findClusterWithoutPassword},
+	{"1.3.0", findSwarmEncryptionWithoutPassword},
+	{"1.3.0", findFurtherNetworksBehindGateways},
 	{"1.3.0", findBypassedPolicies},
 	{"1.3.0", findEngineEgressInFiles},
-	{"1.3.0", policiesThatReturn},
+	{"1.3.0", findPoliciesThatReturn},
 }
 
 // Notes returns what the user must know before the upgrade.

@@ -10,8 +10,9 @@ import (
 	"github.com/weftnet/weft/internal/remedy"
 )
 
-// networksLosingDNS names the networks whose policy lets nothing leave, and the containers that must restart for that.
-func networksLosingDNS(f Facts) (notes []string) {
+// findNetworksLosingDNS names the networks whose policy lets nothing leave, and the containers that must restart for
+// that.
+func findNetworksLosingDNS(f Facts) (notes []string) {
 	for _, shown := range f.Policies {
 		n, found := f.network(shown.ID)
 		rules, err := policy.Parse(shown.Policy)

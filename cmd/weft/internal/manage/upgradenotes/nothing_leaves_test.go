@@ -11,7 +11,7 @@ import (
 func TestNoteNamesContainersThatLoseDNS(t *testing.T) {
 	networks := []engine.Network{{ID: "n1", Name: "back"}, {ID: "n2", Name: "front"}}
 	back, front := engine.Endpoint{ID: "e1", Network: "n1", NetworkName: "back"}, engine.Endpoint{ID: "e2", Network: "n2", NetworkName: "front"}
-	notes := networksLosingDNS(Facts{
+	notes := findNetworksLosingDNS(Facts{
 		Networks: networks,
 		Policies: []matrix.Network{{ID: "n1", Policy: "egress_policy=none"}, {ID: "n2", Policy: "egress_policy=lan"}},
 		Engine: &engine.Engine{Networks: networks, Containers: []engine.Container{

@@ -9,9 +9,9 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
-// closedOnLinkPrefixes names the networks whose policy closes a path to or from one of the host's public IPv6 prefixes,
-// once that counts as lan.
-func closedOnLinkPrefixes(f Facts) (notes []string) {
+// findClosedOnLinkPrefixes names the networks whose policy closes a path to or from one of the host's public IPv6
+// prefixes, once that counts as lan.
+func findClosedOnLinkPrefixes(f Facts) (notes []string) {
 	prefixes := f.publicIPv6Prefixes()
 	for _, shown := range f.Policies {
 		n, found := f.network(shown.ID)

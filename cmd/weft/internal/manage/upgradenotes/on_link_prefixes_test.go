@@ -26,7 +26,7 @@ func TestNoteNamesOnlyPoliciesThatAPublicPrefixCloses(t *testing.T) {
 	} {
 		n := engine.Network{ID: "n1", Name: "iot"}
 		n.EnableIPv6 = c.ipv6
-		notes := closedOnLinkPrefixes(Facts{
+		notes := findClosedOnLinkPrefixes(Facts{
 			Networks: []engine.Network{n}, Policies: []matrix.Network{{ID: "n1", Policy: c.policy}},
 			Links: []hostinfo.Link{{Addrs: []netip.Prefix{netip.MustParsePrefix(c.address)}}},
 		})

@@ -70,8 +70,8 @@ func (f Facts) plainTunnels() (from netip.Addr, hosts map[netip.Addr]string) {
 	return from, hosts
 }
 
-// tunnelsPastVPN finds the hosts that plain networks reach only past their VPN.
-func tunnelsPastVPN(f Facts) (notes []string) {
+// findTunnelsPastVPN finds the hosts that plain networks reach only past their VPN.
+func findTunnelsPastVPN(f Facts) (notes []string) {
 	for _, b := range f.VPNBypasses {
 		set := "weft set UNDERLAY=" + b.VPN + "," + b.Link
 		if f.isForSwarm() {

@@ -29,7 +29,7 @@ func TestNotesNameHostsThatTunnelsReachPastTheVPN(t *testing.T) {
 		if err := f.readVPNBypasses(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(tunnelsPastVPN(f), "\n"); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if got := strings.Join(findTunnelsPastVPN(f), "\n"); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

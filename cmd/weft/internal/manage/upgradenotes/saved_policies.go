@@ -9,9 +9,9 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// policiesThatReturn names the networks whose policy of `weft policy set` closes more than their options. After they are
-// removed and created again, it returns, or their containers are refused.
-func policiesThatReturn(f Facts) (notes []string) {
+// findPoliciesThatReturn names the networks whose policy of `weft policy set` closes more than their options. After
+// they are removed and created again, it returns, or their containers are refused.
+func findPoliciesThatReturn(f Facts) (notes []string) {
 	for _, p := range f.Policies {
 		n, found := f.network(p.ID)
 		if !found || p.Set.IsZero() || n.Scope == "swarm" {

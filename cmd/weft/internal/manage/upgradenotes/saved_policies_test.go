@@ -14,7 +14,7 @@ func TestUpgradeNamesPoliciesThatWillReturn(t *testing.T) {
 	n.Options = map[string]string{"policy": "closed", "allow": "lan -> * tcp 80,81"}
 	for allowed, want := range map[string]string{"80": "gets that policy back", "80,82": "refuses its containers", "80,81": "", "80-90": ""} {
 		p := matrix.Network{ID: "n", Policy: "policy=closed\nallow lan -> * tcp " + allowed, Set: time.Unix(1, 0)}
-		got := strings.Join(policiesThatReturn(Facts{Networks: []engine.Network{n}, Policies: []matrix.Network{p}}), "\n")
+		got := strings.Join(findPoliciesThatReturn(Facts{Networks: []engine.Network{n}, Policies: []matrix.Network{p}}), "\n")
 		if !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("ports %s: got %q, want %q", allowed, got, want)
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 )
 
-// clientsOfLANContainers names the VPN clients and virtual machines that reach LAN containers only because weft has
+// findClientsOfLANContainers names the VPN clients and virtual machines that reach LAN containers only because weft has
 // let them pass the policy of FORWARD, or its own forwarding guard.
-func clientsOfLANContainers(f Facts) (notes []string) {
+func findClientsOfLANContainers(f Facts) (notes []string) {
 	for _, n := range f.Status.Networks {
 		for _, client := range doctor.LANClients(f.Links, n) {
 			note := f.noteForLANClient(client)
