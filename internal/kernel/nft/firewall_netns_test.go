@@ -409,7 +409,7 @@ func TestFirewallUpgradeKeepsElementsAndFlows(t *testing.T) {
 
 	before := ns.Exec("nft", "-a", "list", "ruleset")
 	f := openFirewall(t)
-	if err := f.SetGuestLinks(t.Context(), []string{"vmnet8"}); err != nil {
+	if err := f.SetEngineBridges(t.Context(), []string{"docker0"}); err != nil {
 		t.Fatal(err)
 	}
 	if d := cmp.Diff(before, ns.Exec("nft", "-a", "list", "ruleset")); d != "" {
