@@ -5,35 +5,51 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/optionspec"
 )
 
-// readOwnDNS notes which containers behind an egress gateway have no --dns.
-func (f *Facts) readOwnDNS(ctx context.Context) error {
-	f.WithoutDNS = map[string]bool{}
+// readGatewayMembers inspects the containers of networks with an egress gateway. The engine's list lacks their --dns,
+// and with older engines their groups.
+func (f *Facts) readGatewayMembers(ctx context.Context) error {
 	for _, c := range f.Engine.Containers {
-		if _, behind := f.gatewayNetworkOf(c); !behind {
+		isMember := func(n engine.Network) bool { return f.gatewayOf(n).Set() && c.AttachedTo(n.Name) }
+		if !slices.ContainsFunc(f.Networks, isMember) {
 			continue
 		}
 		details, err := f.Engine.Inspect(ctx, c.ID)
-		if err != nil && !errors.Is(err, engine.ErrNotFound) {
+		if errors.Is(err, engine.ErrNotFound) {
+			continue
+		}
+		if err != nil {
 			return err
 		}
-		f.WithoutDNS[c.ID] = err == nil && len(details.HostConfig.DNS) == 0
+		f.GatewayMembers = append(f.GatewayMembers, details)
 	}
 	return nil
 }
 
-// gatewayNetworkOf returns the network whose egress gateway a container is behind.
+// gatewayOf returns the egress gateway of a network, or the zero value.
+func (f Facts) gatewayOf(n engine.Network) record.Via {
+	kind, name, _ := strings.Cut(f.pluginNetwork(n.ID).Options["egress"], ":")
+	if kind == "container" {
+		return record.Via{Container: name}
+	}
+	return record.Via{Group: name}
+}
+
+// gatewayNetworkOf returns the network whose egress gateway a container is behind, or would be at its next start.
 func (f Facts) gatewayNetworkOf(c engine.Container) (n engine.Network, found bool) {
-	for _, e := range c.Endpoints {
-		isBehind := func(own status.Endpoint) bool { return own.ID == e.ID && !own.WayOut }
-		if f.pluginNetwork(e.Network).Options["egress"] != "" && slices.ContainsFunc(f.Status.Endpoints, isBehind) {
-			return f.network(e.Network)
+	for _, n := range f.Networks {
+		gateway := f.gatewayOf(n)
+		groups, _ := policy.ParseGroups(c.Endpoint(n.Name).DriverOpts["group"]) // An absent option yields no groups.
+		if gateway.Set() && c.AttachedTo(n.Name) && !gateway.Selects(c.Name, groups) {
+			return n, true
 		}
 	}
 	return engine.Network{}, false
@@ -50,23 +66,22 @@ func (f Facts) pluginNetwork(id string) status.Network {
 
 // findFurtherNetworksBehindGateways names the containers that can bypass their egress gateway through another network.
 func findFurtherNetworksBehindGateways(f Facts) (notes []string) {
-	for _, c := range f.Engine.Containers {
+	for _, c := range f.GatewayMembers {
 		behind, found := f.gatewayNetworkOf(c)
 		if !found {
 			continue
 		}
 		about := fmt.Sprintf("container %s is behind the egress gateway of %s", c.Name, subject(behind))
 		hasDefaultRoute := false
-		for _, e := range c.Endpoints {
-			n := f.pluginNetwork(e.Network)
-			isInternal := slices.ContainsFunc(f.Engine.Networks, func(o engine.Network) bool { return o.ID == e.Network && o.Internal })
-			if isInternal || n.Egress == record.EgressNone || n.Options["egress"] != "" {
+		for _, further := range f.Engine.Networks {
+			n := f.pluginNetwork(further.ID)
+			if !c.AttachedTo(further.Name) || further.Internal || n.Egress == record.EgressNone || n.Options["egress"] != "" {
 				continue
 			}
-			notes = append(notes, about+", and "+furtherNetworkNote(c, e.NetworkName, n))
+			notes = append(notes, about+", and "+furtherNetworkNote(c, further.Name, n))
 			hasDefaultRoute = hasDefaultRoute || n.ID != "" && n.Options["egress_allow"] == ""
 		}
-		if hasDefaultRoute && f.WithoutDNS[c.ID] {
+		if hasDefaultRoute && len(c.HostConfig.DNS) == 0 {
 			notes = append(notes, about+", and has no --dns, so its DNS queries can leave past the gateway. Once that network is created again, "+
 				"as by `docker compose down` and `up`, the container is refused, unless daemon.json has \"dns\". "+
 				"Create it again with --dns 1.1.1.1 (Compose: `dns: 1.1.1.1`).")

@@ -21,16 +21,22 @@ func TestNotesNameFurtherNetworksBehindEgressGateway(t *testing.T) {
 		"an internal network":   {further: "db", withoutDNS: true},
 		"the gateway itself":    {further: "proxy", isGateway: true, withoutDNS: true},
 	} {
-		app := engine.Container{ID: "app", Name: "app", Endpoints: []engine.Endpoint{
-			{ID: "in", Network: "private", NetworkName: "private"}, {ID: "out", Network: c.further, NetworkName: c.further},
-		}}
-		f := Facts{Engine: &engine.Engine{Containers: []engine.Container{app}}, WithoutDNS: map[string]bool{"app": c.withoutDNS}}
-		f.Engine.Networks = []engine.Network{{ID: "db", Settings: engine.Settings{Internal: true}}}
-		f.Networks = []engine.Network{{ID: "private", Name: "private"}}
+		// The container is stopped, so its endpoints have no IDs, and the plugin does not know them.
+		app := engine.Container{Name: "app", Endpoints: []engine.Endpoint{{NetworkName: "private"}, {NetworkName: c.further}}}
+		if c.isGateway {
+			app.Endpoints[0].DriverOpts = map[string]string{"group": "metrics,vpn"}
+		}
+		if !c.withoutDNS {
+			app.HostConfig.DNS = []string{"1.1.1.1"}
+		}
+		f := Facts{Engine: &engine.Engine{}, GatewayMembers: []engine.Container{app}}
+		for _, name := range []string{"private", "proxy", "db", "bridge"} {
+			f.Engine.Networks = append(f.Engine.Networks, engine.Network{ID: name, Name: name, Settings: engine.Settings{Internal: name == "db"}})
+		}
+		f.Networks = f.Engine.Networks[:2]
 		f.Status.Networks = []status.Network{
 			{ID: "private", Options: map[string]string{"egress": "group:vpn"}}, {ID: "proxy", Mode: record.ModeBridge, Egress: record.EgressDriver},
 		}
-		f.Status.Endpoints = []status.Endpoint{{ID: "in", WayOut: c.isGateway}}
 		notes := findFurtherNetworksBehindGateways(f)
 		if len(notes) != len(c.want) {
 			t.Errorf("%s: %q, want %q", name, notes, c.want)

@@ -46,8 +46,8 @@ type Facts struct {
 	Firewall func() *rulediff.Firewall
 	// VPNBypasses has the hosts that plain overlay networks reach past their VPN. It is empty like Status.
 	VPNBypasses []VPNBypass
-	// WithoutDNS has the IDs of the containers that are behind an egress gateway and have no --dns.
-	WithoutDNS map[string]bool
+	// GatewayMembers has the details of the containers on networks with an egress gateway, including stopped ones.
+	GatewayMembers []engine.Container
 	// PortReaders has a program that reads the ports of a network's containers from Docker, by network ID. It is empty
 	// unless a network has a policy and egress=engine.
 	PortReaders map[string]string
@@ -60,13 +60,13 @@ func Read(ctx context.Context, client engine.Client, plugin *engine.Managed) (Fa
 	f.Settings = current
 	engineErr := f.readEngine(ctx, client, plugin.Name)
 	pluginErr := f.readPlugin(ctx, plugin)
-	dnsErr := f.readOwnDNS(ctx)
+	membersErr := f.readGatewayMembers(ctx)
 	topology, linksErr := hostinfo.ReadTopology(ctx, "/sys")
 	f.Links = topology.Links
 	f.Firewall = sync.OnceValue(func() *rulediff.Firewall { return rulediff.Parse(hostrules.Read(ctx, true).Listings) })
 	routesErr := f.readVPNBypasses(ctx)
 	readersErr := f.readPortReaders(ctx, client)
-	return f, errors.Join(settingsErr, engineErr, pluginErr, dnsErr, linksErr, routesErr, readersErr)
+	return f, errors.Join(settingsErr, engineErr, pluginErr, membersErr, linksErr, routesErr, readersErr)
 }
 
 func (f *Facts) readPortReaders(ctx context.Context, client engine.Client) error {

@@ -6,14 +6,14 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 )
 
-// findMistakenGroups names the Compose networks whose rules have a group such as wan, or deny the name of a site.
+// findMistakenGroups names the networks whose rules have a group such as wan, or deny the name of a site.
 func findMistakenGroups(f Facts) (notes []string) {
 	for _, n := range f.Networks {
 		var typed policy.Policy
 		typed.Allow, _ = policy.ParseRules(n.Options["allow"]) // An absent option yields no rules.
 		typed.Deny, _ = policy.ParseRules(n.Options["deny"])
-		if err := typed.CheckGroupNames(); err != nil && n.Labels.ComposeProject != "" {
-			notes = append(notes, fmt.Sprintf("%s keeps running, but is refused when Compose creates it again. Edit its option %v", subject(n), err))
+		if err := typed.CheckGroupNames(); err != nil {
+			notes = append(notes, fmt.Sprintf("%s keeps running, but is refused when you create it again. Edit its option %v", subject(n), err))
 		}
 	}
 	return notes

@@ -38,18 +38,20 @@ func findNetworksLosingDNS(f Facts) (notes []string) {
 	return notes
 }
 
-// containersOn returns the running containers of a network, and the names of those with another network that is not
-// internal.
+// containersOn returns the running containers of a network, and the names of all its containers with another network
+// that is not internal.
 func (f Facts) containersOn(n engine.Network) (running []remedy.Container, rerouted []string) {
-	leadsOut := func(e engine.Endpoint) bool {
-		return e.Network != n.ID && slices.ContainsFunc(f.Engine.Networks, func(o engine.Network) bool { return o.ID == e.Network && !o.Internal })
-	}
 	for _, c := range f.Engine.Containers {
-		if c.Endpoint(n.Name).ID == "" {
+		if !c.AttachedTo(n.Name) {
 			continue
 		}
-		running = append(running, remedy.Container{Name: c.Name, Uninspected: true})
-		if slices.ContainsFunc(c.Endpoints, leadsOut) {
+		if c.Endpoint(n.Name).ID != "" {
+			running = append(running, remedy.Container{Name: c.Name, Uninspected: true})
+		}
+		leadsOut := func(other engine.Network) bool {
+			return other.ID != n.ID && !other.Internal && c.AttachedTo(other.Name)
+		}
+		if slices.ContainsFunc(f.Engine.Networks, leadsOut) {
 			rerouted = append(rerouted, c.Name)
 		}
 	}

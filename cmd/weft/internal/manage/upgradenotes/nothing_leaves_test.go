@@ -17,10 +17,11 @@ func TestNoteNamesContainersThatLoseDNS(t *testing.T) {
 		Engine: &engine.Engine{Networks: networks, Containers: []engine.Container{
 			{Name: "db", Endpoints: []engine.Endpoint{back}},
 			{Name: "proxy", Endpoints: []engine.Endpoint{front}},
+			{Name: "stopped", Endpoints: []engine.Endpoint{{NetworkName: "back"}, {NetworkName: "front"}}},
 			{Name: "web", Endpoints: []engine.Endpoint{back, front}},
 		}},
 	})
-	if len(notes) != 1 || !strings.Contains(notes[0], "published ports of web, and") || !strings.HasSuffix(notes[0], "docker restart db web") {
+	if len(notes) != 1 || !strings.Contains(notes[0], "published ports of stopped, web, and") || !strings.HasSuffix(notes[0], "docker restart db web") {
 		t.Errorf("got %q", notes)
 	}
 }
