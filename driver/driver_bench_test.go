@@ -94,7 +94,7 @@ func benchDriver(b *testing.B, existing int) *Driver {
 		b.Fatal(err)
 	}
 	rec.ID, rec.Subnets = net1, []record.Subnet{subnet("10.0.0.0/8", "10.0.0.1/8")}
-	if err := d.createNetwork(b.Context(), rec); err != nil {
+	if err := d.createNetwork(b.Context(), rec, true); err != nil {
 		b.Fatal(err)
 	}
 	n, unlock := d.find(net1)

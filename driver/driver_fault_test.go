@@ -451,7 +451,7 @@ func TestTimedOutCreateLeavesNothingBehind(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.ID, n.Subnets = net1, []record.Subnet{subnet("10.1.0.0/24", "10.1.0.1/24")}
-	if err := r.d.createNetwork(ctx, n); !errors.Is(err, context.Canceled) {
+	if err := r.d.createNetwork(ctx, n, true); !errors.Is(err, context.Canceled) {
 		t.Errorf("CreateNetwork: %v", err)
 	}
 	r.empty()

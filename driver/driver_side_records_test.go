@@ -17,7 +17,7 @@ func setRecord(t *testing.T, in records, key, value string) {
 
 func TestStartDeletesSideRecordsWithoutOwner(t *testing.T) {
 	r := newRig(t)
-	for _, prefix := range []string{"antispoof/", "pooluser/", "parent/", "swarm-network/", "router/", "onlink/"} {
+	for _, prefix := range []string{"antispoof/", "pooluser/", "owndns/", "parent/", "swarm-network/", "router/", "onlink/"} {
 		setRecord(t, r.nets, prefix+net1, `{"Version":1}`)
 	}
 	setRecord(t, r.eps, "gateway/"+net1+"/"+ep1, `"10.1.0.254"`)

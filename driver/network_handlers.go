@@ -53,7 +53,6 @@ func (d *Driver) handleCreateNetwork(ctx context.Context, req wire.CreateNetwork
 // createFromRequest parses the request, chooses the parent and the gateways, consults the LAN and the cluster, and
 // creates the network.
 func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRequest) error {
-	isNew := d.isNewNetwork(req)
 	n, err := d.defineNetwork(ctx, req)
 	if err != nil {
 		return err
@@ -74,7 +73,7 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 		return err
 	}
 	d.followParentsBeside(ctx, n)
-	if err := d.createNetwork(ctx, n); err != nil {
+	if err := d.createNetwork(ctx, n, d.isNewNetwork(req)); err != nil {
 		return err
 	}
 	if n.PolicySet != 0 {
@@ -82,9 +81,6 @@ func (d *Driver) createFromRequest(ctx context.Context, req wire.CreateNetworkRe
 	}
 	d.noteCreatedSwarmNetwork(ctx, req)
 	d.notePoolUser(ctx, req)
-	if isNew {
-		d.requireOwnDNS(ctx, n)
-	}
 	d.warnOfAccidentalAnycast(n)
 	if d.hasOverlappingNetwork(n.ID) {
 		d.updateAllSiblings(ctx)

@@ -47,6 +47,7 @@ func (d *Driver) ExportNetwork(ctx context.Context, req handover.ExportRequest) 
 	}
 	x.State.Unchecked = n.antispoof == antispoofFormer
 	x.State.KeepsEngineEgress = n.egressSwitch.Keep
+	x.State.RequiresOwnDNS = n.requiresOwnDNS.Load()
 	x.UnsavedPorts = d.unsavedPortsLocked(n)
 	if req.Removing { // The saved ports must wait for the successor, whatever the IPAM option keep says.
 		n.keepTime = max(n.keepTime, savedports.DefaultTime)
@@ -159,6 +160,9 @@ func (d *Driver) ImportNetwork(ctx context.Context, req handover.ImportRequest) 
 	}
 	if req.State.KeepsEngineEgress {
 		err = join(err, d.KeepEngineEgress(ctx, rec.ID))
+	}
+	if req.State.RequiresOwnDNS {
+		err = join(err, d.requireOwnDNS(ctx, n))
 	}
 	if len(req.State.HostAddrs) > 0 {
 		err = join(err, d.Expose(ctx, rec.ID, req.State.HostAddrs))

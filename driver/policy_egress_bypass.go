@@ -20,7 +20,8 @@ import (
 // Upstream: Docker 28.5.2, 29.6.0: daemon/libnetwork/sandbox.go, hasExternalAccess.
 
 // ownDNSPrefix and a network's ID are the key that marks a network with an egress gateway which refuses such containers.
-// A stored network has no mark, because its containers must keep starting; `weft doctor` reports them.
+// A new network gets the mark, and an update keeps it. Other networks have none, because their containers must keep
+// starting; `weft doctor` reports them.
 const ownDNSPrefix = "owndns/"
 
 // isBehindGatewayLocked reports whether a container is behind the egress gateway of one of its networks.
@@ -52,22 +53,24 @@ func (d *Driver) updateSiblingsAtJoin(ctx context.Context, sandbox string) error
 	return nil
 }
 
-// requireOwnDNS marks a new network, if it has an egress gateway. No lock is held.
-func (d *Driver) requireOwnDNS(ctx context.Context, rec record.Network) {
-	if !rec.Options.Via.Set() {
-		return
+// requireOwnDNSLocked marks a network, if it has an egress gateway.
+// The caller holds d.change.
+func (d *Driver) requireOwnDNSLocked(ctx context.Context, n *network) error {
+	if n.deleting || !n.rec.Options.Via.Set() {
+		return nil
 	}
-	d.change.Lock()
-	defer d.change.Unlock()
-	n := d.networks[rec.ID]
-	if n == nil {
-		return
-	}
-	if err := d.nets.Set(ctx, ownDNSPrefix+rec.ID, []byte("true")); err != nil {
-		d.log.WithField("network", rec.ID).WithError(err).Warn("could not mark the network as new; only `weft doctor` reports containers that need --dns")
-		return
+	if err := d.nets.Set(ctx, ownDNSPrefix+n.id, []byte("true")); err != nil {
+		return err
 	}
 	n.requiresOwnDNS.Store(true)
+	return nil
+}
+
+// requireOwnDNS marks the successor of a marked network. No lock is held.
+func (d *Driver) requireOwnDNS(ctx context.Context, n *network) error {
+	d.change.Lock()
+	defer d.change.Unlock()
+	return d.requireOwnDNSLocked(ctx, n)
 }
 
 // checkHostDNSLocked rejects a Join after which the engine would resolve a container's names past its egress gateway.

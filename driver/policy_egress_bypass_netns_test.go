@@ -9,6 +9,7 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/handover"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 )
@@ -115,5 +116,28 @@ func TestContainerBehindEgressGatewayNeedsOwnDNSForSecondNetwork(t *testing.T) {
 		if (err != nil) != c.refused || err != nil && !strings.Contains(err.Error(), "--dns 1.1.1.1") {
 			t.Errorf("%s: %v", c.name, err)
 		}
+	}
+}
+
+func TestUpdatedNetworkStillNeedsOwnDNS(t *testing.T) {
+	t.Parallel()
+	h := newLeakHost(t)
+	h.network(net1, 1, map[string]any{"egress": "group:vpn"})
+	h.network(net2, 2, map[string]any{})
+	exported, err := h.d.ExportNetwork(t.Context(), handover.ExportRequest{Network: net1, Removing: true})
+	h.check("export the network", err)
+	_, err = h.d.handleDeleteNetwork(t.Context(), wire.DeleteNetworkRequest{NetworkID: net1})
+	h.ok("delete the network", err)
+	h.d.ExpectSuccessor(handover.Successor{})
+	h.network(net3, 3, map[string]any{"egress": "group:vpn"})
+	h.check("import the network", h.d.ImportNetwork(t.Context(), handover.ImportRequest{Network: net3, State: exported.State}))
+	h.restart()
+
+	withoutDNS := map[string]any{plugin.OptionPortMap: []any{}}
+	_, err = h.connect(nil, net3, 3, 10, "/app", withoutDNS)
+	h.ok("connect to the successor", err)
+	_, err = h.connect(nil, net2, 2, 10, "/app", withoutDNS)
+	if !strings.Contains(fmt.Sprint(err), "--dns 1.1.1.1") {
+		t.Errorf("the second network: got %v, want a refusal", err)
 	}
 }

@@ -40,6 +40,8 @@ type State struct {
 	Reservations []Reservation  `json:",omitempty"`
 	// KeepsEngineEgress is set if an overlay must not switch to egress=driver by itself.
 	KeepsEngineEgress bool `json:",omitempty"`
+	// RequiresOwnDNS is set if a container behind the egress gateway needs --dns for a further network.
+	RequiresOwnDNS bool `json:",omitempty"`
 }
 
 // Reservation is the result of `weft address reserve`.
