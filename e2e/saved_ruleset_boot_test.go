@@ -46,6 +46,13 @@ func TestNftablesServiceStartsFromRulesetSavedWithWeft(t *testing.T) {
 		if nft list ruleset | grep weft; then exit 1; fi
 		cmp /run/dir/saved /etc/nftables.conf
 
+		echo mistake >>/etc/nftables.conf
+		if systemctl restart nftables; then echo "the file loads with a mistake"; exit 1; fi
+		cp /run/dir/saved /etc/nftables.conf
+		systemctl reset-failed nftables # It also resets the limit of five starts in ten seconds.
+		systemctl start nftables
+		nft list chain inet owner input
+
 		echo 'table inet edited { }' >/etc/nftables.conf
 		systemctl reload nftables
 		nft list table inet edited

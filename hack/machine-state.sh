@@ -33,4 +33,4 @@ shopt -s nullglob
 for file in /etc/resolv.conf /etc/hosts /etc/docker/*.json; do
 	[ ! -e "$file" ] || sha256sum "$file"
 done
-printf '%s\n' /var/lib/weft* /run/docker/plugins/* /etc/systemd/system/weft* /etc/dnsmasq.d/weft*
+printf '%s\n' /var/lib/weft* /run/docker/plugins/* /etc/systemd/system/{,nftables.service.d/}weft* /etc/dnsmasq.d/weft*

@@ -3,7 +3,7 @@
 # an engine where there is none. Starts it if it does not answer, installs the plugin
 # as weft:latest and lets two containers reach each other on the network net1. Like
 # every weft install, it sets up firewalld if that runs, and adds the units weft-resolv.*
-# if systemd does.
+# and a drop-in for nftables.service if systemd does.
 #   DOCKER_HOST    where the engine listens, a unix:// address
 #   DOCKERD_FLAGS  further flags for an engine that has to be started
 #   PORT           the host's port that is published, 8080
