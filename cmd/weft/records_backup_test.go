@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/servetest"
@@ -23,6 +24,10 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 	left := func() bool { return strings.Contains(ns.Exec("nft", "list", "tables"), "weft.records") }
 	first := t.TempDir()
 	p := serve(first)
+	p.AwaitServing(t)
+	p.Stop(t)
+	recordsOf(t, filepath.Join(first, "weft.db"), store.Record{Key: "vpn", Value: []byte(`{"Links":["wg0"],"Addr":"10.9.0.1"}`)})
+	p = serve(first)
 	pool := p.Must(t, "IpamDriver.RequestPool", `{"AddressSpace":"weft-local","Pool":"10.99.0.0/24"}`)
 	const options = `{"com.docker.network.enable_ipv4":true,"com.docker.network.generic":{"egress":"group:vpn"}}`
 	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":`+options+`,
@@ -48,7 +53,7 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 		"host/wireguard", "host/ipsec", bootKey, "history/",
 		instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self", rareSubnetsKey,
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
-		"pooluser/", "owndns/", "router/", "last-groups/", "network-name/", "saved-policy/",
+		"pooluser/", "owndns/", "router/", "last-groups/", "network-name/", "saved-policy/", "vpn",
 		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
 	}
