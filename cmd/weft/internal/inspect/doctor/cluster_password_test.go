@@ -34,3 +34,16 @@ func TestClusterWithoutPasswordIsAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestKeyFromBeforePasswordIsAnError(t *testing.T) {
+	for join, want := range map[string]int{"aa@192.0.2.1": 1, "@192.0.2.1": 0} {
+		n := engine.Network{Name: "green"}
+		n.Options = map[string]string{"weft.join": join}
+		p := Plugin{Host: hoststatus.Empty(), Settings: map[string]string{"SCOPE": "global", "SECRET": "***"}}
+		p.Cluster.SpareKeys = 1
+		f := Facts{Plugins: []Plugin{p}, Engine: &engine.Engine{Networks: []engine.Network{n}}}
+		if got := f.run(checkPassword); len(got) != want {
+			t.Errorf("weft.join=%s: got %v, want %d findings", join, got, want)
+		}
+	}
+}

@@ -176,7 +176,7 @@ var clusterKinds = map[Code]Kind{
 	KeyExposed: {
 		Severity: Error, Title: "the options of the swarm's networks show the cluster's key",
 		Follows: "whoever may inspect a network, as through a read-only socket proxy, can join, and read and send in encrypted networks",
-		Do:      "choose one password, and within ten minutes run this on all nodes: weft set SECRET=PASSWORD --plugin weft-swarm",
+		Do:      "once no node runs 1.3.0 or earlier, choose a new password, and within ten minutes run this on all nodes: weft set SECRET=PASSWORD",
 	},
 	ClockFree: {
 		Severity: Note, Title: "this host's clock is not synchronized",
