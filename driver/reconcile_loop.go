@@ -93,8 +93,8 @@ func (d *Driver) pause() time.Duration {
 	return period
 }
 
-// liftGuard ends weft's IPv6 forwarding and lifts the forwarding guard, if the last container has gone and the process
-// ends before the next reconciliation would do so.
+// liftGuard ends weft's forwarding and its guard, if the last container has gone and the process ends before
+// the next reconciliation would do so.
 func (d *Driver) liftGuard(ctx context.Context) {
 	ctx, cancel := cleanup(ctx)
 	defer cancel()

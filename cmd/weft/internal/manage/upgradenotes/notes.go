@@ -26,6 +26,8 @@ var checks = []check{
 	{"1.3.0", findTunnelsPastVPN},
 	{"1.3.0", findClusterWithoutPassword},
 	{"1.3.0", findSwarmEncryptionWithoutPassword},
+	{"1.3.0", findKeysFromBeforePassword},
+	{"1.3.0", findIPv4ForwardingByWeft},
 	{"1.3.0", findFurtherNetworksBehindGateways},
 	{"1.3.0", findBypassedPolicies},
 	{"1.3.0", findEngineEgressInFiles},

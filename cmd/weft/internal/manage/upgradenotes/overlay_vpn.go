@@ -74,9 +74,6 @@ func (f Facts) plainTunnels() (from netip.Addr, hosts map[netip.Addr]string) {
 func findTunnelsPastVPN(f Facts) (notes []string) {
 	for _, b := range f.VPNBypasses {
 		set := "weft set UNDERLAY=" + b.VPN + "," + b.Link
-		if f.isForSwarm() {
-			set += " --plugin " + remedy.SwarmPlugin
-		}
 		notes = append(notes, fmt.Sprintf("unencrypted networks stop sending to host %s, because its route leads through %s instead of %s; %s",
 			b.Host, b.Link, b.VPN, remedy.StartVPN("run `"+set+"`")))
 	}
