@@ -54,6 +54,8 @@ func TestReleased(t *testing.T) {
 		{"pins", released.WritePins},
 		{"reinstalled", released.WriteReinstalled},
 		{"peers", released.WritePeers},
+		{"VPN", released.WriteVPN},
+		{"no password", released.WriteNoPassword},
 		{"etcd", released.WriteEtcd},
 		{"swarm", released.WriteSwarm},
 		{"swarm on a LAN", released.WriteSwarmLAN},
