@@ -2,6 +2,7 @@ package driver
 
 import (
 	"net/netip"
+	"strings"
 	"testing"
 
 	wire "github.com/docker/go-plugins-helpers/network"
@@ -38,5 +39,7 @@ func TestPolicyAppliesBetweenHostAndSLAACAddress(t *testing.T) {
 
 	both := []string{"host", "web"}
 	p.matrix(t, both, both, "web host tcp 80", "web host udp 53", "web host icmp", "host web tcp 81", "host web udp 54")
-	host.ns.Exec("sh", "-ec", "{ echo 'flush ruleset'; nft list ruleset; } | nft -f -")
+	if saved := host.ns.Exec("nft", "list", "ruleset"); strings.Contains(saved, `""`) {
+		t.Errorf("a set has an empty name of a link, which nft cannot load again:\n%s", saved)
+	}
 }
