@@ -126,6 +126,9 @@ func (d *Driver) admitNetwork(ctx context.Context, n *record.Network, lan gatewa
 		if err := d.checkTenantSubnets(ctx, *n); err != nil {
 			return err
 		}
+		if err := lan.CheckStaysClosed(*n); err != nil {
+			return err
+		}
 	}
 	_, modern := req.Options[plugin.OptionEnableIPv4] // Engines that send this option, 28 and later, send GwAllocCheck too.
 	if err := d.settleGateways(n, lan, modern); err != nil {

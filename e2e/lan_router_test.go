@@ -217,8 +217,6 @@ func routerTable(kind string) []parity.Group {
 			own4 + own6 + made6 + given + ", " + given + ", " + learned + ", fd00:77::/64 via router dev eth0",
 			advertisedMTU, "0", "", false, advertisedRoutes(),
 		},
-		// The drivers give the container no default route, and it learns one from the LAN.
-		{", internal", lan6Args("--internal"), "arrives", "1", own4 + own6 + made6 + learned, advertisedMTU, "0", "answer", false, nil},
 		{", no IPv6", lan4Args(), "timeout", "0", own4 + given, "1500", "1", "no answer", false, nil},
 		// The container's kernel configures IPv6 if IPv4 comes from a DHCP server. The IPv6 address may be unusable for
 		// a second, so no probe uses it as source.
@@ -282,6 +280,9 @@ func TestHostAcceptsRouterAdvertisementsWhenForwarding(t *testing.T) {
 	}
 	w.Check("", parity.Probe{Name: "advertisement", Run: advertised("host", advertisedNet), Want: "arrives"})
 	w.Check("before: ", learned(advertisedNet)...)
+	// The containers of an internal network would learn that route too.
+	create := []string{"network", "create", "-d", harness.Driver, "-o", "mode=macvlan"}
+	e.Refuses(t, []string{"on lan0", "in spite of --internal"}, append(create, lan6Args("--internal", "closed")...)...)
 	onLAN(w, "lan", "macvlan", lan6Args("-o", "host_access=true")...)
 	w.Run("alpha", "--network", "lan")
 	ready(w)

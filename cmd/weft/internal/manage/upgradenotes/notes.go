@@ -23,6 +23,7 @@ var checks = []check{
 	{"1.3.0", findClosedOnLinkPrefixes},
 	{"1.3.0", findNetworksLosingDNS},
 	{"1.3.0", findClosedHostAddresses},
+	{"1.3.0", findClosedLANNetworksWithIPv6},
 	{"1.3.0", findTunnelsPastVPN},
 	{"1.3.0", findClusterWithoutPassword},
 	{"1.3.0", findSwarmEncryptionWithoutPassword},
