@@ -1,10 +1,10 @@
 package policy
 
 import (
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
-	"strconv"
 
 	"go4.org/netipx"
 
@@ -14,13 +14,19 @@ import (
 // maxComparisons limits the work of [Policy.Within], counted in peers of rules.
 const maxComparisons = 1 << 27
 
-// Within reports whether p allows no connection that q forbids, whatever groups the containers have. If that is hard to
-// tell, it returns false.
+// Within reports whether p allows no connection that q forbids, whatever groups the containers and whatever on-link
+// prefixes the host have. If that is hard to tell, it returns false.
 func (p Policy) Within(q Policy) bool {
 	if q.Zero() || p.String() == q.String() {
 		return true
 	}
-	both := Policy{Allow: slices.Concat(p.Allow, q.Allow), Deny: slices.Concat(p.Deny, q.Deny)}
+	onLink := []netip.Prefix{netip.MustParsePrefix("2000::/3")}
+	return p.withinOnHost(q) && p.WithOnLink(onLink).withinOnHost(q.WithOnLink(onLink))
+}
+
+// withinOnHost is Within for the on-link prefixes that both policies have.
+func (p Policy) withinOnHost(q Policy) bool {
+	both := Policy{Allow: slices.Concat(p.Allow, q.Allow), Deny: slices.Concat(p.Deny, q.Deny), OnLink: p.OnLink}
 	groups, ports := both.Groups(), both.samplePorts()
 	members := []Party{{Member: true}}
 	for _, group := range groups {
@@ -46,7 +52,9 @@ func (p Policy) Within(q Policy) bool {
 // opens reports whether p may allow a connection that q forbids. A deny rule also holds if the containers are in further
 // groups, whose allow rules would override a default.
 func (p Policy) opens(q Policy, groups []string, from, to Party, port Ports) bool {
-	covers := func(r Rule) bool { return r.covers(from, to, port.Proto, port.First) }
+	covers := func(r Rule) bool {
+		return r.covers(from, to, port.Proto, port.First) || r.covers(p.asLAN(from), p.asLAN(to), port.Proto, port.First)
+	}
 	if slices.ContainsFunc(p.Deny, covers) || q.Decide(from, to, port.Proto, port.First).Allowed {
 		return false
 	}
@@ -74,13 +82,13 @@ func (p Policy) samplePorts() []Ports {
 func (p Policy) sampleOutsiders() []Party {
 	named := p.Subnets()
 	samples := map[string]Party{"host": {Host: true}}
-	for _, subnet := range withNAT64(slices.Concat(everywhere, privateNets, named)) {
+	for _, subnet := range withNAT64(slices.Concat(everywhere, privateNets, named, p.OnLink)) {
 		for _, a := range []netip.Addr{subnet.Addr(), netipx.PrefixLastIP(subnet).Next()} {
 			if !a.IsValid() {
 				continue
 			}
 			party := Party{Addr: a}
-			kind := strconv.FormatBool(Private(a))
+			kind := fmt.Sprint(Private(a), p.isOnLink(party))
 			for _, n := range named {
 				if (Peer{Kind: KindNet, Net: n}).covers(party) {
 					kind += " " + n.String()

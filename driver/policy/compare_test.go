@@ -24,6 +24,9 @@ func TestWithinTellsWhetherPolicyOnlyCloses(t *testing.T) {
 		{"allow * -> internet tcp 443", "deny * -> lan", true},
 		{"egress_policy=lan", "egress_policy=internet", false},
 		{"allow web -> internet", "deny cam -> internet", false}, // A container can be in both groups.
+		{"allow * -> 2a00:1::/64", "deny * -> lan", false},       // The prefix can be on a link of the host.
+		{"allow * -> 2a00:1::/64", "egress_policy=internet", false},
+		{"allow * -> 8.0.0.0/8", "egress_policy=internet", true},
 	} {
 		p, errP := Parse(strings.ReplaceAll(c.p, ";", "\n"))
 		q, errQ := Parse(strings.ReplaceAll(c.q, ";", "\n"))
