@@ -52,6 +52,7 @@ func TestReleased(t *testing.T) {
 		{"names", released.WriteNames},
 		{"network names", released.WriteNetworkNames},
 		{"pins", released.WritePins},
+		{"saved policies", released.WriteSavedPolicies},
 		{"reinstalled", released.WriteReinstalled},
 		{"peers", released.WritePeers},
 		{"VPN", released.WriteVPN},
