@@ -265,3 +265,40 @@ func TestRestoredOverlayKeepsTheEgressOfItsRunningContainers(t *testing.T) {
 		}
 	}
 }
+
+// newRemovedOverlayRig returns a rig whose only overlay has had no policy in its options and a closed one from another
+// host, and is removed.
+func newRemovedOverlayRig(t *testing.T, vniOption string) *rig {
+	t.Helper()
+	r := newOverlayEgressRig(t, func(c *Config) {
+		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return "web" }
+	})
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"overlay"`+vniOption+`}`))
+	r.followClosedPolicy()
+	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
+	r.wantEgress(net1, record.EgressDriver)
+	r.deleteNetwork(net1)
+	r.drain()
+	return r
+}
+
+func TestOverlayThatWillGetASavedPolicyReservesAGateway(t *testing.T) {
+	r := newRemovedOverlayRig(t, `,"vni":"4242"`)
+	for vni, want := range map[string]bool{"4242": true, "4243": false} {
+		check := r.must("GwAllocCheck", `{"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"`+vni+`"}}}`)
+		if reserves := !strings.Contains(check, `"SkipIPv4":true`); reserves != want {
+			t.Errorf("VNI %s: GwAllocCheck answers %s", vni, check)
+		}
+	}
+}
+
+func TestContainerThatRestoresASavedPolicyGetsDriverEgress(t *testing.T) {
+	r := newRemovedOverlayRig(t, "")
+	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", `{"mode":"overlay"}`))
+	r.wantEgress(net2, record.EgressEngine)
+	r.must("CreateEndpoint", createEndpoint(net2, ep2, "10.2.0.2/24", ""))
+	r.wantEgress(net2, record.EgressDriver)
+	if answer := r.must("Join", joinAlone(net2, ep2)); !strings.Contains(answer, `"Gateway":"10.2.0.1"`) {
+		t.Errorf("Join answers %s", answer)
+	}
+}

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -216,15 +217,36 @@ func (d *Driver) restoreSavedPolicy(ctx context.Context, id, container string) e
 	}
 	obstacle := m.Saved.Obstacle
 	if obstacle == nil {
+		obstacle = d.checkSavedPolicyAppliesLocked(ctx, n, m.Saved.Policy)
+	}
+	if obstacle == nil {
 		obstacle = d.applySavedPolicyLocked(ctx, n, *m.Saved)
 	}
 	switch {
 	case obstacle == nil:
 		return d.savedPolicies.Commit(ctx, all, m)
 	case len(m.Saved.Containers) > 0 && !swarm.IsNetwork(id):
-		return policyRefusal(id, container, *m.Saved, obstacle)
+		return policyRefusal(n.rec, container, *m.Saved, obstacle)
 	}
 	d.log.WithField("network", id).WithError(obstacle).Warn("did not restore a removed network's policy of `weft policy set`; see `weft doctor`")
+	return nil
+}
+
+// errBypassed is the obstacle to a saved policy that would not cover traffic with the outside.
+var errBypassed = errors.New("published ports and traffic to the outside would bypass it")
+
+// checkSavedPolicyAppliesLocked returns errBypassed if a saved policy needs egress=driver, and the network cannot switch
+// to that. A swarm's network is no successor but the same network, so it gets its policy anyway.
+// The caller holds d.change.
+func (d *Driver) checkSavedPolicyAppliesLocked(ctx context.Context, n *network, saved policy.Policy) error {
+	rec := n.rec
+	rec.Options.Policy = saved
+	if swarm.IsNetwork(n.id) || !needsDriverEgress(rec) {
+		return nil
+	}
+	if obstacle := d.checkSwitch(ctx, rec, n.egressSwitch); obstacle != nil {
+		return fmt.Errorf("%w, because %w", errBypassed, obstacle)
+	}
 	return nil
 }
 
@@ -246,16 +268,21 @@ func (d *Driver) applySavedPolicyLocked(ctx context.Context, n *network, saved s
 	return nil
 }
 
-// policyRefusal returns the error for a container that would run on network id without its policy.
-func policyRefusal(id, container string, saved savedpolicy.Saved, obstacle error) error {
+// policyRefusal returns the error for a container that would run on network n without its policy.
+func policyRefusal(n record.Network, container string, saved savedpolicy.Saved, obstacle error) error {
 	removed, successor := saved.Name, saved.Name
 	if saved.Name == "" || !terminal.IsShellSafe(saved.Name) {
-		removed, successor = record.Short(saved.ID), record.Short(id)
+		removed, successor = record.Short(saved.ID), record.Short(n.ID)
 	}
 	p := saved.Policy
 	p.Egress = p.Leaving() // Without this line, the command would keep the present limit.
 	restore := "run `" + remedy.SetPolicy(successor, p.String()) + "`"
-	if len(restore) > maxQuotedPolicy {
+	switch {
+	case errors.Is(obstacle, errBypassed) && n.Tenant != "":
+		restore = "create the network again with --internal and without the option egress"
+	case errors.Is(obstacle, errBypassed):
+		restore = "create the network again with egress=driver"
+	case len(restore) > maxQuotedPolicy:
 		restore = "set it again from your file, or run the command that `weft doctor` prints"
 	}
 	return fmt.Errorf("container %s ran under a policy of `weft policy set` on the removed network %s, which weft cannot restore: %w; "+

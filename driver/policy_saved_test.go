@@ -228,6 +228,19 @@ func TestPolicyThatAlsoOpensRefusesOnlyItsContainers(t *testing.T) {
 	}
 }
 
+func TestPolicyThatEngineEgressWouldBypassRefusesOnlyItsContainers(t *testing.T) {
+	for _, subnet := range []int{5, firstChosen} {
+		r := closedShop(t, subnet, "")
+		r.up("shop", subnet, `{"egress":"engine"}`)
+		r.run("blog-web-1", "shop")
+		r.wantRefusal("db", "shop", "would bypass it", "again with egress=driver", "`weft policy forget shop`")
+		r.down("shop")
+		r.up("shop", subnet, `{"egress":"driver"}`)
+		r.run("db", "shop")
+		r.wantPolicy("shop", onlyPort80)
+	}
+}
+
 // twoTiers returns a rig in which web was on two networks, of which the second had a policy and db. Both are removed.
 func twoTiers(t *testing.T, frontOptions string) *projectRig {
 	t.Helper()

@@ -2,9 +2,11 @@ package upgradenotes
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/plugin"
 )
@@ -23,8 +25,12 @@ func findPoliciesThatReturn(f Facts) (notes []string) {
 			continue
 		}
 		effect := "gets that policy back"
-		if !byCommand.Within(ofOptions) {
+		isBypassed := func(own status.Network) bool { return own.ID == p.ID && len(f.bypassedLimits(own)) > 0 }
+		switch {
+		case !byCommand.Within(ofOptions):
 			effect = "refuses its containers, because that policy also opens paths"
+		case slices.ContainsFunc(f.Status.Networks, isBypassed):
+			effect = "gets that policy back and egress=driver, or refuses its containers if it cannot have that egress"
 		}
 		notes = append(notes, fmt.Sprintf("%s has a policy of `weft policy set` that closes more than its options. "+
 			"Once it is removed and created again, it %s. Write the policy that you want into its options, "+

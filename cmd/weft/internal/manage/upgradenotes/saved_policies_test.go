@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -17,6 +19,19 @@ func TestUpgradeNamesPoliciesThatWillReturn(t *testing.T) {
 		got := strings.Join(findPoliciesThatReturn(Facts{Networks: []engine.Network{n}, Policies: []matrix.Network{p}}), "\n")
 		if !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("ports %s: got %q, want %q", allowed, got, want)
+		}
+	}
+}
+
+func TestUpgradeNamesPolicyThatWillNeedDriverEgress(t *testing.T) {
+	f := Facts{
+		Networks: []engine.Network{{ID: "n", Name: "shop"}},
+		Policies: []matrix.Network{{ID: "n", Policy: "policy=closed", Set: time.Unix(1, 0)}},
+	}
+	for egress, want := range map[record.Egress]bool{record.EgressEngine: true, record.EgressDriver: false} {
+		f.Status.Networks = []status.Network{{ID: "n", Egress: egress}}
+		if got := strings.Join(findPoliciesThatReturn(f), "\n"); strings.Contains(got, "refuses its containers") != want {
+			t.Errorf("egress=%s: got %q", egress, got)
 		}
 	}
 }
