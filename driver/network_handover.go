@@ -175,14 +175,19 @@ func (d *Driver) ImportNetwork(ctx context.Context, req handover.ImportRequest) 
 func (d *Driver) importPolicy(ctx context.Context, n *network, s handover.State) error {
 	d.change.Lock()
 	defer d.change.Unlock()
-	if n.deleting || s.PolicySet <= n.rec.PolicySet { // Holding d.change keeps both from changing.
+	if n.deleting || s.PolicySet == 0 { // Holding d.change keeps n.deleting and n.rec from changing.
 		return nil
 	}
-	p, err := policy.Parse(s.Policy)
-	if err != nil {
-		return err
+	if s.PolicySet > n.rec.PolicySet {
+		p, err := policy.Parse(s.Policy)
+		if err != nil {
+			return err
+		}
+		if err := d.setPolicyLocked(ctx, n, p, s.PolicySet); err != nil {
+			return err
+		}
 	}
-	return d.setPolicyLocked(ctx, n, p, s.PolicySet)
+	return d.savedPolicies.HandOver(ctx, s.Predecessors, n.rec)
 }
 
 // SubnetsOf returns the subnets of a network, and the LAN or tenant by which the IPAM finds their pools.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/handover"
 )
 
 // projectRig creates and removes networks as Compose does: a network keeps its name, and gets a new ID.
@@ -236,6 +237,34 @@ func TestPolicyThatEngineEgressWouldBypassRefusesOnlyItsContainers(t *testing.T)
 		r.wantRefusal("db", "shop", "would bypass it", "again with egress=driver", "`weft policy forget shop`")
 		r.down("shop")
 		r.up("shop", subnet, `{"egress":"driver"}`)
+		r.run("db", "shop")
+		r.wantPolicy("shop", onlyPort80)
+	}
+}
+
+func TestUpdatedNetworkTakesOverSavedPolicy(t *testing.T) {
+	for _, subnet := range []int{5, firstChosen} {
+		r := newProjectRig(t)
+		r.up("shop", subnet, "")
+		r.run("db", "shop")
+		r.set("shop", onlyPort80)
+		x, err := r.d.ExportNetwork(t.Context(), handover.ExportRequest{Network: r.ids["shop"], Removing: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.down("shop")
+		r.up("shop", subnet, port80Options)
+		if err := r.d.ImportNetwork(t.Context(), handover.ImportRequest{Network: r.ids["shop"], State: x.State}); err != nil {
+			t.Fatal(err)
+		}
+		r.run("db", "shop")
+
+		r.up("further", 6, "")
+		r.run("db", "further")
+		r.wantPolicy("further", allOpen)
+
+		r.down("shop")
+		r.up("shop", subnet, "")
 		r.run("db", "shop")
 		r.wantPolicy("shop", onlyPort80)
 	}

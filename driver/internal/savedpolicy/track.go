@@ -126,19 +126,46 @@ func (t *Table) Supersede(ctx context.Context, n record.Network) error {
 		if !same {
 			continue
 		}
-		for name, c := range old.Containers {
-			if _, known := e.Containers[name]; !known && len(e.Containers) < maxContainers {
-				e.Containers[name] = container{Others: c.Others}
-			}
-		}
-		if err := t.saveLocked(ctx, own, e); err != nil {
-			return err
-		}
-		if err := t.deleteLocked(ctx, key); err != nil {
+		if err := t.absorbLocked(ctx, own, e, key); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// HandOver moves what is known of a network's predecessors to its own entry, after `weft network update` has given it
+// their policy. That command writes the policy into the options, so the predecessor's are those that the user wrote.
+func (t *Table) HandOver(ctx context.Context, predecessors []string, n record.Network) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	own := keyOf(n)
+	for _, key := range t.removedLocked() {
+		if key == own || !slices.Contains(predecessors, idOf(key)) {
+			continue
+		}
+		old, e := t.entries[key], t.entries[own].clone()
+		e.Name = cmp.Or(e.Name, old.Name)
+		e.SubnetsChosen = e.SubnetsChosen || old.SubnetsChosen
+		e.Fingerprint.Policy = old.Fingerprint.Policy
+		if err := t.absorbLocked(ctx, own, e, key); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// absorbLocked saves e, a clone of the entry own, with the containers of the entry removed, and deletes that.
+// The caller holds t.mu.
+func (t *Table) absorbLocked(ctx context.Context, own string, e entry, removed string) error {
+	for name, c := range t.entries[removed].Containers {
+		if _, known := e.Containers[name]; !known && len(e.Containers) < maxContainers {
+			e.Containers[name] = container{Others: c.Others}
+		}
+	}
+	if err := t.saveLocked(ctx, own, e); err != nil {
+		return err
+	}
+	return t.deleteLocked(ctx, removed)
 }
 
 // Remove saves the policy of a network that is being removed. running has the names of the containers that go on running
