@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/handover"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
@@ -53,7 +55,7 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 		"host/wireguard", "host/ipsec", bootKey, "history/",
 		instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self", rareSubnetsKey,
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
-		"pooluser/", "owndns/", "router/", "last-groups/", "network-name/", "saved-policy/", "vpn",
+		"pooluser/", "owndns/", "router/", "last-groups/", "network-name/", "saved-policy/", "egress-switch/", "vpn",
 		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
 	}
@@ -87,6 +89,30 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 	_, out, _ := weftIn(t, ns, "uninstall")
 	if !strings.Contains(out, "records of the stopped plugin") || left() {
 		t.Errorf("uninstall left them: %s", out)
+	}
+}
+
+// Without this record, an overlay would switch to egress=driver, and hide its ports from a program such as Traefik.
+func TestReinstallKeepsRecordAboutEngineEgress(t *testing.T) {
+	t.Parallel()
+	ns := netnstest.New(t)
+	p := servetest.StartIn(t, ns, t.TempDir())
+	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{"com.docker.network.generic":{"egress":"engine"}},`+
+		`"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
+	keep := handover.ImportRequest{Network: netID, State: handover.State{KeepsEngineEgress: true}}
+	if err := admin.Post(t.Context(), p.AdminSocket(), admin.PathImport, keep, new(struct{})); err != nil {
+		t.Fatal(err)
+	}
+	p.Stop(t)
+
+	p = servetest.StartIn(t, ns, t.TempDir())
+	p.AwaitServing(t)
+	var export handover.Export
+	if err := admin.Post(t.Context(), p.AdminSocket(), admin.PathExport, handover.ExportRequest{Network: netID}, &export); err != nil {
+		t.Fatal(err)
+	}
+	if !export.State.KeepsEngineEgress {
+		t.Error("the reinstalled plugin has lost the record")
 	}
 }
 

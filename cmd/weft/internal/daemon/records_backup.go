@@ -37,7 +37,7 @@ import (
 var (
 	backupPrefixes = []string{instanceKey, machineKey, hostIDKey, duidKey, formerDUIDsKey, "ipam/replaced-duids", "ipam/ula", "swarm/self", rareSubnetsKey,
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
-		"pooluser/", "owndns/", "router/", "last-groups/", "network-name/", "saved-policy/", "vpn",
+		"pooluser/", "owndns/", "router/", "last-groups/", "network-name/", "saved-policy/", "egress-switch/", "vpn",
 		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/dhcp-static/", "ipam/dhcp-mac/", "ipam/dhcp-displaced/", "ipam/dhcp-granted/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
