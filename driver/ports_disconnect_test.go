@@ -130,7 +130,7 @@ func TestAddedPortDoesNotMoveToFurtherIPFamily(t *testing.T) {
 func TestDisconnectMovesNoPortsToNetworkWithoutDefaultRoute(t *testing.T) {
 	r := newPortsRig(t, `{"policy":"closed"}`)
 	r.must("ProgramExternalConnectivity", program(net1, ep1, binding(6, 80, "", 8080, 8080)))
-	r.connectNewNetwork(net2, ep2, "10.2.0.", `{"egress":"group:vpn"}`)
+	r.connectNewNetwork(net2, ep2, "10.2.0.", `{"egress_allow":"pypi.org"}`)
 	r.d.networks[net2].endpoints[ep2].handover.portMap = portmove.Map(r.d.networks[net1].endpoints[ep1].rec.Ports...)
 	r.disconnectWithoutRevoke()
 	r.must("EndpointOperInfo", ids(net2, ep2))
