@@ -23,7 +23,7 @@ func newPortMoveRig(t *testing.T, options1, options2 string) *rig {
 func (r *rig) connectNewNetwork(network, endpoint, prefix, options string) {
 	r.t.Helper()
 	r.must("CreateNetwork", createNetwork(network, prefix+"0/24", options))
-	r.must("CreateEndpoint", createEndpoint(network, endpoint, prefix+"2/24", ""))
+	r.must("CreateEndpoint", withDNS(createEndpoint(network, endpoint, prefix+"2/24", "")))
 	r.must("Join", joinBody(network, endpoint))
 	r.kernel.moveIn(record.HostEnd(endpoint))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
@@ -78,11 +79,16 @@ func (x *testHost) command(words ...string) (string, int) {
 	return errs + out, code
 }
 
-// replacePluginWithFake kills the plugin, which would repair what the test breaks. A fake serves the plugin's last status instead.
+// replacePluginWithFake kills the plugin, which would repair what the test breaks. A fake serves the plugin's last status
+// and policies instead.
 func (x *testHost) replacePluginWithFake() {
 	x.t.Helper()
 	socket := filepath.Join(x.StateDir, daemon.AdminSocket)
 	last := statusOf(x.t, x.Plugin)
+	policies, err := fetchPolicies(x.t.Context(), socket)
+	if err != nil {
+		x.t.Fatal(err)
+	}
 	x.Kill()
 	if err := os.Remove(socket); err != nil {
 		x.t.Fatal(err)
@@ -92,7 +98,10 @@ func (x *testHost) replacePluginWithFake() {
 		x.t.Fatal(err)
 	}
 	x.last = &last
-	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(x.last) }))
+	fake := http.NewServeMux()
+	fake.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(x.last) })
+	fake.HandleFunc(admin.PathPolicy, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(policies) })
+	srv := httptest.NewUnstartedServer(fake)
 	srv.Listener = l
 	srv.Start()
 	x.t.Cleanup(srv.Close)

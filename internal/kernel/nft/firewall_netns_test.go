@@ -428,8 +428,8 @@ func TestFirewallUpgradeKeepsElementsAndFlows(t *testing.T) {
 	if !f.have[datapath.Element{Set: ruleset.SetUplinks, Link: "br0"}] {
 		t.Error("the uplink is gone")
 	}
-	if out := ns.Exec("nft", "list", "set", "inet", "weft", "guest_links"); !strings.Contains(out, "vmnet8") {
-		t.Errorf("the new table lacks the link of guests: %s", out)
+	if out := ns.Exec("nft", "list", "set", "inet", "weft", string(ruleset.SetEngineBridges)); !strings.Contains(out, "docker0") {
+		t.Errorf("the new table lacks Docker's bridge: %s", out)
 	}
 	for set, want := range map[string]string{
 		"asked_udp4": "10.1.0.2 . 10.1.0.3 . 5000 . 53 timeout 1h30m",
