@@ -97,8 +97,9 @@ func (s *Site) CheckReloads(t *testing.T, reloads int) {
 	for c, list := range observedByContainer(closed) {
 		stops = append(stops, s.flood(t, c, list))
 	}
+	const linesPerContainer = 1000 // The plugin logs each element of its sets, and the internet is a long list of prefixes.
 	for _, line := range []string{"restored: ", "repaired: "} {
-		s.engine.Allow(line, 0, 100*reloads*len(s.containers), "the test reloads the firewall")
+		s.engine.Allow(line, 0, linesPerContainer*reloads*len(s.containers), "the test reloads the firewall")
 	}
 	for range reloads {
 		s.engine.Net(t, "nft", "flush ruleset\n"+observerTable)
