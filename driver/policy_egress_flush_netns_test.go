@@ -31,7 +31,7 @@ func newLeakHost(t *testing.T) leakHost {
 		ns.Exec("sysctl", "-w", "net.ipv6.conf.default.accept_dad=0")
 	}
 	h.powerOn()
-	h.host.Exec("sysctl", "-w", "net.ipv4.conf.all.rp_filter=1", "net.ipv6.conf.default.accept_dad=0")
+	h.host.Exec("sysctl", "-w", "net.ipv4.conf.all.rp_filter=1", "net.ipv4.conf.all.src_valid_mark=0", "net.ipv6.conf.default.accept_dad=0")
 	h.router.Exec("sh", "-ec", `for a in "$@"; do ip addr add $a dev lo nodad; done`, "sh", sites[0], sites[1], privateSites[0], privateSites[1])
 	h.router.Exec("nft", `table inet seen {
 		counter closed {}; counter open4 {}; counter open6 {}
@@ -199,4 +199,24 @@ func TestEgressAllowRepliesToClientsOfHostVPN(t *testing.T) {
 	h.repair()
 	h.wantConnection(h.vpn, "", "100.64.0.1:8080")
 	h.wantPublishedPort()
+}
+
+// src_valid_mark can break the host's TPROXY rules, and only clients from outside need it.
+func TestEgressAllowSetsSrcValidMarkOnlyForPublishedPorts(t *testing.T) {
+	t.Parallel()
+	h := newLeakHost(t)
+	wantSysctl := func(when, want string) {
+		t.Helper()
+		if got := strings.TrimSpace(h.host.Exec("sysctl", "-n", "net.ipv4.conf.all.src_valid_mark")); got != want {
+			t.Errorf("%s: src_valid_mark is %s, want %s", when, got, want)
+		}
+	}
+	h.network(net1, 1, map[string]any{"egress_allow": "a.example,192.168.7.0/24,fd77::/64"})
+	h.attach(h.vpn, net1, 1, 3, "/job", nil)
+	h.listen(h.router, ":81")
+	h.wantConnection(h.vpn, "", net.JoinHostPort(privateSites[0], "81"))
+	wantSysctl("without a published port", "0")
+
+	h.attach(h.web, net1, 1, 2, "/web", realPorts)
+	wantSysctl("with a published port", "1")
 }

@@ -209,6 +209,9 @@ func (b Bridge) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	if n.Options.Via.Set() {
 		s.Add(viaEndpoint(n, e, b.link(n)))
 	}
+	if len(n.Options.EgressAllow) > 0 {
+		s.SourceMarks = publishesIPv4Port(e)
+	}
 	return s
 }
 

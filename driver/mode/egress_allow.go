@@ -43,17 +43,19 @@ var onLinkPrefixes = []netip.Prefix{
 }
 
 // egressAllowNetwork returns the objects of a network with egress_allow. The routing rule keeps the network closed while
-// the firewall is flushed.
+// the firewall is flushed. Clients pass reverse path filtering only with src_valid_mark, which can break TPROXY. So the
+// network asks for it only if clients come without a port of a local container.
 func egressAllowNetwork(n record.Network, br string) datapath.State {
 	if len(n.Options.EgressAllow) == 0 {
 		return datapath.State{}
 	}
 	table := record.RoutingTable(n.ID)
+	alwaysHasClients := n.Options.Gateway4 != record.GatewayNAT || n.Options.Publish == record.PublishAll
 	return datapath.State{
 		Elements:    egressAllowElements(n, br),
 		Rules:       []datapath.Rule{{Link: br, Table: table, FallsThrough: true}},
 		TableRoutes: filterRoutes(n, table, n.Options.EgressAllow.Nets()),
-		SourceMarks: n.Has(record.IPv4),
+		SourceMarks: n.Has(record.IPv4) && alwaysHasClients,
 	}
 }
 

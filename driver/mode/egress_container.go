@@ -67,7 +67,7 @@ func viaNetwork(n record.Network, br string) datapath.State {
 // viaEndpoint returns the objects that an endpoint adds on a network with an egress gateway. The gateway's neighbor
 // entry makes the route work at once, even if another container had the address before.
 func viaEndpoint(n record.Network, e record.Endpoint, br string) datapath.State {
-	s := datapath.State{SourceMarks: slices.ContainsFunc(e.Ports, func(p record.PublishedPort) bool { return p.Host.Addr().Is4() })}
+	s := datapath.State{SourceMarks: publishesIPv4Port(e)}
 	if !e.WayOut {
 		return s
 	}
@@ -86,4 +86,8 @@ func allowedSources(e record.Endpoint) []netip.Prefix {
 		return []netip.Prefix{record.IPv4.All(), record.IPv6.All()}
 	}
 	return e.Sender.Addrs
+}
+
+func publishesIPv4Port(e record.Endpoint) bool {
+	return slices.ContainsFunc(e.Ports, func(p record.PublishedPort) bool { return p.Host.Addr().Is4() })
 }
