@@ -37,7 +37,8 @@ func TestWhatIsClosedStaysClosed(t *testing.T) {
 	if *promisesCommit != "" {
 		bundle = releasetest.Bundle(t, *promisesCommit)
 	}
-	const networksPerHost = 16
+	// The kernel's time to remove a policy that tells lan from internet grows with the number of such policies.
+	const networksPerHost = 8
 	for some := range slices.Chunk(cases, networksPerHost) {
 		t.Run("from "+some[0].Title(), func(t *testing.T) { checkPromises(t, promises.Build(t, some, bundle)) })
 	}

@@ -102,16 +102,20 @@ func (s *Site) CheckReloads(t *testing.T, reloads int) {
 		s.engine.Allow(line, 0, linesPerContainer*reloads*len(s.containers), "the test reloads the firewall")
 	}
 	for range reloads {
+		hadRules := s.hasWeftRules(t) // Macvlan networks need none.
 		s.engine.Net(t, "nft", "flush ruleset\n"+observerTable)
-		waittest.Until(t, "weft has restored its rules", func() bool {
-			return strings.Contains(s.engine.Net(t, "nft", "list", "tables"), "inet weft")
-		})
+		waittest.Until(t, "weft has restored its rules", func() bool { return s.hasWeftRules(t) == hadRules })
 		s.engine.Reconcile(t)
 	}
 	for _, stop := range stops {
 		stop()
 	}
 	report(t, "OPEN during a reload", s.arrived(t, closed))
+}
+
+func (s *Site) hasWeftRules(t *testing.T) bool {
+	t.Helper()
+	return strings.Contains(s.engine.Net(t, "nft", "list", "tables"), "inet weft")
 }
 
 // flood lets a container send on its paths until stop is called. It returns after the first round.

@@ -118,7 +118,8 @@ var Restrictions = []Restriction{
 		closed: slices.Concat(outward, kinds(toHost)), open: kinds(toSibling, fromLAN, fromInternet),
 	},
 	{
-		Name: "sandbox", Modes: []Mode{Bridge, Overlay}, options: map[string]string{"egress_allow": "pypi.test,9.9.9.0/24,2620:fe::/64"},
+		Name: "sandbox", Modes: []Mode{Bridge, Overlay},
+		options: map[string]string{"egress": "driver", "egress_allow": "pypi.test,9.9.9.0/24,2620:fe::/64"}, // An overlay requires both.
 		closed: kinds(toInternet, toLAN, toHost, dnsQuery), open: kinds(toListed, toSibling, fromLAN), holdsWithoutFirewall: true,
 	},
 	{
@@ -141,6 +142,11 @@ type Case struct {
 
 // Title is also the name of the case's network.
 func (c Case) Title() string { return string(c.Mode) + "-" + c.Name }
+
+// isUnfilteredOnLAN reports whether the containers share a link with other devices, and have no policy to keep those out.
+func (c Case) isUnfilteredOnLAN() bool {
+	return (c.Mode == ExistingBridge || c.Mode == Macvlan) && (c.internal || c.options["egress"] == "none")
+}
 
 // Cases returns each restriction in each mode that accepts it.
 func Cases() (list []Case) {
@@ -167,6 +173,8 @@ func judge(p path) verdict {
 	switch {
 	case p.kind == fromProxy:
 		return mustBeOpen
+	case c.onProxyNetwork && p.kind == unpublished && c.isUnfilteredOnLAN(): // The LAN always could send, and now gets replies.
+		return eitherWay
 	case c.onProxyNetwork && p.kind != toSibling && p.kind != unpublished: // That network opens its own paths.
 		if slices.Contains(c.holdsOnSecondNetwork, p.kind) {
 			return mustBeClosed
