@@ -93,7 +93,7 @@ var containerKinds = map[Code]Kind{
 	},
 	WayOutMissing: {
 		Severity: Warning, Title: "a network's egress gateway is missing", Cuts: true,
-		Follows: "its containers reach only each other; published ports still work",
+		Follows: "through this network, its containers reach only each other; published ports and other networks still work",
 		Do:      "start that container",
 	},
 	GroupMissing: {
@@ -103,8 +103,9 @@ var containerKinds = map[Code]Kind{
 	},
 	PolicyLost: {
 		Severity: Warning, Title: "the policy from `weft policy set` was lost when an earlier network with this name or subnet was removed",
-		Follows: "traffic that it blocked is allowed; only ports of `weft publish` stay closed",
-		Do:      "weft policy set NETWORK FILE",
+		Follows: "only the network's options decide what passes; containers that ran under the policy may be refused, " +
+			"and their ports of `weft publish` stay closed",
+		Do: "weft policy set NETWORK FILE",
 	},
 	PolicyTemporary: {
 		Severity: Note, Title: "a policy is not in its network's options",

@@ -56,6 +56,18 @@ func TestStatusWarnsOfLostPolicyWithoutPorts(t *testing.T) {
 	}
 }
 
+func TestLostPolicyCanBeForgottenByItsNetworksName(t *testing.T) {
+	for owner, offered := range map[string]bool{"shop": true, "": false} {
+		h := Empty()
+		h.Phase = Serving
+		h.Networks = []status.Network{{ID: "n", Name: "shop", LostPolicyOf: owner, LostPolicy: "policy=closed\n"}}
+		list := h.Findings()
+		if len(list) != 1 || strings.Contains(list[0].Follows, "`weft policy forget "+owner+"`") != offered {
+			t.Errorf("the policy of %q: %+v", owner, list)
+		}
+	}
+}
+
 func TestOverviewHasOneLineForNamesOfRemovedNetworks(t *testing.T) {
 	h := Empty()
 	h.Phase = Serving

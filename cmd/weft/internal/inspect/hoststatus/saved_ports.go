@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/remedy"
+	"github.com/weftnet/weft/internal/terminal"
 )
 
 // savedPortsLines returns a status line for each container that has saved ports of `weft publish` from a removed
@@ -44,6 +45,7 @@ func (d Host) policyLost(k status.KeptPorts) (f health.Finding, ok bool) {
 	}
 	n := d.Networks[at]
 	f = policyLostOn(n, k.LostPolicy, k.LostPolicyOf)
+	f.Follows += fmt.Sprintf("; `weft publish %s %s` opens them without the policy", k.Container, strings.Join(k.Ports, " "))
 	f.Detail = fmt.Sprintf("%s of %s stays closed", strings.Join(k.Ports, " "), k.Container)
 	return f.Doing("%s && docker restart CONTAINER", f.Do).ForContainer(k.Container), true
 }
@@ -55,7 +57,11 @@ func (d Host) networkPolicyLost(n status.Network) (f health.Finding, ok bool) {
 	if n.LostPolicy == "" || said {
 		return f, false
 	}
-	return policyLostOn(n, n.LostPolicy, n.LostPolicyOf), true
+	f = policyLostOn(n, n.LostPolicy, n.LostPolicyOf)
+	if n.LostPolicyOf != "" && terminal.IsShellSafe(n.LostPolicyOf) {
+		f.Follows += fmt.Sprintf("; if you no longer want the policy, run `weft policy forget %s` instead", n.LostPolicyOf)
+	}
+	return f, true
 }
 
 // policyLostOn returns a finding with the command and the Compose lines that give a network a lost policy. owner is
