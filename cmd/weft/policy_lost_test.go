@@ -130,3 +130,26 @@ func TestLostPolicyWithoutUsableNameLeavesChoiceOfNetworkToUser(t *testing.T) {
 	x.up("my shop", 6, "")
 	x.wantAdviceFor("NETWORK")
 }
+
+func TestPolicyForgetSaysThatExistingNetworkKeepsPolicy(t *testing.T) {
+	t.Parallel()
+	x := newProjectHost(t)
+	forget := func(wantKept bool) {
+		t.Helper()
+		out, code := x.command("policy", "forget", "shop")
+		if code != 0 || strings.Contains(out, "keeps its policy") != wantKept {
+			t.Errorf("exit code %d: %s", code, out)
+		}
+	}
+	x.up("shop", 6, "")
+	x.setPolicy("shop", "policy=closed")
+	x.down("shop")
+	x.up("shop", 6, "")
+	x.setPolicy("shop", "policy=closed")
+	forget(true)
+
+	x.down("shop")
+	forget(false)
+	x.up("shop", 6, "")
+	x.wantAdviceFor()
+}

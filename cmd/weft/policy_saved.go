@@ -9,7 +9,6 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/driver/policy/matrix"
-	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -60,9 +59,15 @@ func (p program) forgetPolicy(ctx context.Context, find func() (string, error), 
 	if network == "" {
 		return usageErrorf("NETWORK is empty; give the name of the removed network")
 	}
-	if err := p.post(ctx, find, admin.PathPolicy, daemon.PolicyRequest{Forget: network}, new([]matrix.Network)); err != nil {
+	list, err := p.policies(ctx, find, daemon.PolicyRequest{Forget: network})
+	if err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(terminal.Writer{Writer: p.out}, "removed network %s: its policy is forgotten\n", network)
+	var note string
+	if slices.ContainsFunc(list, func(n matrix.Network) bool { return n.Name == network && !n.Set.IsZero() }) {
+		note = "# the existing network keeps its policy of `weft policy set`; to return to that of the Compose file, " +
+			"run `docker compose down`, this command again, and `docker compose up -d`\n"
+	}
+	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: the policy that was saved at its removal is forgotten\n%s", network, note)
 	return err
 }

@@ -84,7 +84,7 @@ func closedPortsNote(saved []status.KeptPorts, network string) (notes string) {
 // restartNote names the containers of this host whose default route does not suit the network's policy.
 func restartNote(n matrix.Network, endpoints []status.Endpoint) string {
 	var containers []remedy.Container
-	reason := "these containers have no default route and no DNS until they restart"
+	reason := "these containers get a default route when they restart, and their DNS queries can then leave too"
 	for _, e := range endpoints {
 		at := slices.IndexFunc(n.Members, func(m matrix.Member) bool { return m.Endpoint == e.ID })
 		if e.DNSAfterRestart == "" || at < 0 {

@@ -139,5 +139,5 @@ func TestPolicySetNamesContainersToRestartForDNS(t *testing.T) {
 	set("egress_policy=none", "still leave until they restart: run `docker restart early`")
 	x.Connect("late", "shop", "10.6.0.3", "")
 	set("deny * -> any", "still leave until they restart: run `docker restart early`")
-	set("egress_policy=any", "no default route and no DNS until they restart: run `docker restart late`")
+	set("egress_policy=any", "their DNS queries can then leave too: run `docker restart late`")
 }

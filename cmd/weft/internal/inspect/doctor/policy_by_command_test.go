@@ -19,7 +19,7 @@ func TestPolicyByCommandGetsComposeLines(t *testing.T) {
 	if err := (Document{Findings: list}).Print(&out); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"cannot restore every policy", "\n    driver_opts:\n      policy: closed\n      allow: |\n        lan -> * tcp 80\n"} {
+	for _, want := range []string{"returns only if it opens nothing", "\n    driver_opts:\n      policy: closed\n      allow: |\n        lan -> * tcp 80\n"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("doctor does not print %q:\n%s", want, &out)
 		}

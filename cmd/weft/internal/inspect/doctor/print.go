@@ -54,7 +54,7 @@ func (d Document) Print(w io.Writer) error {
 		}
 		fmt.Fprintf(&b, "  so: %s\n  do: %s\n", f.Follows, f.Do)
 		if f.Compose != "" {
-			fmt.Fprintf(&b, "  %s\n%s", strings.ReplaceAll(compose.PolicyReason, "\n", "\n  "), f.Compose)
+			fmt.Fprintf(&b, "  %s\n%s", compose.PolicyAdvice, f.Compose)
 		}
 		b.WriteString("\n")
 	}
