@@ -70,6 +70,7 @@ enabled. If the command is killed, repeat it.`,
 		}
 		if !host.Runner.DryRun {
 			_, _ = fmt.Fprint(p.err, metricsURLs(given["METRICS"], plugin)) // Scripts compare the standard output.
+			_, _ = fmt.Fprint(p.err, hostBindingNote(given["HOST_BINDING"]))
 		}
 		switch {
 		case !restarted:
@@ -165,6 +166,14 @@ func (p program) verifyMetrics(ctx context.Context, socket string) error {
 		return errors.New(status.Unserved)
 	}
 	return err
+}
+
+// hostBindingNote returns a line that says which networks a value of HOST_BINDING covers, or "" if it is empty.
+func hostBindingNote(value string) string {
+	if value == "" {
+		return ""
+	}
+	return "HOST_BINDING covers only new bridge networks with egress=driver; on overlays and all others, write the address in -p.\n"
 }
 
 // metricsURLs returns lines that say where a value of METRICS serves the page and the metrics, or "" if it is off.

@@ -26,3 +26,12 @@ func TestMetricsSettingYieldsURLs(t *testing.T) {
 		}
 	}
 }
+
+func TestHostBindingSettingNamesItsNetworks(t *testing.T) {
+	if got := hostBindingNote("127.0.0.1"); !strings.Contains(got, "only new bridge networks") {
+		t.Errorf("HOST_BINDING=127.0.0.1: %q", got)
+	}
+	if got := hostBindingNote(""); got != "" {
+		t.Errorf("HOST_BINDING=: %q", got)
+	}
+}
