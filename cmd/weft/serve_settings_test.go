@@ -15,6 +15,20 @@ import (
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
+// `weft network create --overlay` begins with a survey, and must not blame the host that does not answer.
+func TestSurveyNamesMissingPassword(t *testing.T) {
+	t.Parallel()
+	ns := netnstest.New(t)
+	ns.Exec("sh", "-ec", "ip link set lo up; ip link add lan0 type veth peer name lan1; ip addr add 192.0.2.1/24 dev lan0; "+
+		"ip link set lan0 up; ip link set lan1 up")
+	p := servetest.StartIn(t, ns, t.TempDir(), "PEERS=192.0.2.2", "UNDERLAY=lan0")
+	p.AwaitServing(t)
+	_, err := networkDriver{socket: p.AdminSocket()}.survey(t.Context(), 7)
+	if !strings.Contains(fmt.Sprint(err), "PEERS needs SECRET") {
+		t.Errorf("the survey's error: %v", err)
+	}
+}
+
 // TestServeAppliesNonDefaultSettings runs two hosts with settings that differ from the defaults.
 func TestServeAppliesNonDefaultSettings(t *testing.T) {
 	t.Parallel()

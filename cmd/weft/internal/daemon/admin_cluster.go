@@ -167,5 +167,9 @@ func (p *components) survey(ctx context.Context, vni uint32) (any, error) {
 	if vni == 0 || vni > cluster.MaxVNI {
 		return nil, fmt.Errorf("VNI %d: out of range; use 1 to %d", vni, cluster.MaxVNI)
 	}
-	return p.cluster.Survey(ctx, vni), nil
+	s := p.cluster.Survey(ctx, vni)
+	if err := p.checkNewOverlay(); err != nil && s.Own == nil { // Otherwise, the command would first blame a silent host.
+		return nil, err
+	}
+	return s, nil
 }
