@@ -109,7 +109,11 @@ func (d *Driver) hasGatewayLocked(n *network, e *endpoint) bool {
 }
 
 func hostDNSError(behind, further record.Network) error {
+	asGateway := "name it " + behind.Options.Via.Container
+	if group := behind.Options.Via.Group; group != "" {
+		asGateway = "give it the endpoint option group=" + group
+	}
 	return fmt.Errorf("the container has no --dns, and is on network %s besides %s (egress=%s), so Docker would resolve its names past the "+
-		"egress gateway; create it with --dns 1.1.1.1 (Compose: dns); if it is to be the gateway, give it that name or group",
-		record.Short(further.ID), record.Short(behind.ID), behind.Options.Via)
+		"egress gateway; create it with --dns 1.1.1.1 (Compose: dns); if this container is the gateway itself, %s instead",
+		record.Short(further.ID), record.Short(behind.ID), behind.Options.Via, asGateway)
 }
