@@ -85,11 +85,17 @@ func deleteRecords(t *testing.T, file string, keys ...string) {
 // recordsOf writes records to the store in a file, and returns all of the store's records.
 func recordsOf(t *testing.T, file string, set ...store.Record) []store.Record {
 	t.Helper()
+	return recordsAfter(t, file, store.Batch{Set: set})
+}
+
+// recordsAfter changes a database, and returns all its records.
+func recordsAfter(t *testing.T, file string, change store.Batch) []store.Record {
+	t.Helper()
 	s, err := store.Open(file, store.Options{NoSync: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.Write(t.Context(), store.Batch{Set: set}); err != nil {
+	if _, err := s.Write(t.Context(), change); err != nil {
 		t.Fatal(err)
 	}
 	all, err := s.List(t.Context(), "")

@@ -10,9 +10,11 @@ import (
 	"io"
 	"net/netip"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -120,6 +122,16 @@ func shiftTimes(b []byte, by time.Duration) []byte {
 	})
 }
 
+// shiftTimeInKey shifts the network's time of creation, with which the key of a saved policy ends.
+func shiftTimeInKey(key string, by time.Duration) string {
+	network, last := path.Split(key)
+	created, err := strconv.ParseInt(last, 10, 64)
+	if err != nil || !strings.HasPrefix(key, "saved-policy/") {
+		return key
+	}
+	return network + strconv.FormatInt(created+by.Nanoseconds(), 10)
+}
+
 // shiftRecordTimes shifts the times in the host's databases by its age, and returns the records of weft.db.
 func (h *storedHost) shiftRecordTimes(t *testing.T) (records []store.Record) {
 	t.Helper()
@@ -132,10 +144,15 @@ func (h *storedHost) shiftRecordTimes(t *testing.T) (records []store.Record) {
 		list = slices.DeleteFunc(list, func(r store.Record) bool {
 			return !json.Valid(r.Value) || strings.HasPrefix(r.Key, "history/") // History records have the time in their keys too.
 		})
-		for i := range list {
-			list[i].Value = shiftTimes(list[i].Value, h.age)
+		var change store.Batch
+		for _, r := range list {
+			key := shiftTimeInKey(r.Key, h.age)
+			if key != r.Key {
+				change.Delete = append(change.Delete, r.Key)
+			}
+			change.Set = append(change.Set, store.Record{Key: key, Value: shiftTimes(r.Value, h.age)})
 		}
-		list = recordsOf(t, file, list...)
+		list = recordsAfter(t, file, change)
 		if filepath.Base(file) == "weft.db" {
 			records = list
 		}
@@ -226,6 +243,8 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"f16399c/engine-29.6"}, {"f16399c/no-default-route"}, {"f16399c/no-password"}, {"f16399c/saved-policies"},
+		{"f16399c/peers-a", "f16399c/peers-b", "f16399c/peers-joined"}, {"f16399c/vpn-a", "f16399c/vpn-b"},
 		{"229022a/changed-mac"},
 		{"4c402b6/between-bridges"},
 		{"22188a0/network-names"},
