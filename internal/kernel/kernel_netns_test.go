@@ -575,6 +575,7 @@ func TestInUseListsRoutesAddressesAndNameservers(t *testing.T) {
 		ip route add 10.20.0.0/16 via 192.0.2.1
 		ip route add 10.30.0.0/16 via 192.0.2.1 table 77
 		ip route add blackhole 10.40.0.0/16
+		ip route add throw 172.16.0.0/12 table 78
 		ip -6 route add fd10::/48 via fd09::1
 		printf 'search x\nnameserver 198.51.100.53\nnameserver fe80::1%%lan\nnameserver nonsense\n' > `+k.resolvConf)
 	got, err := k.InUse(t.Context())

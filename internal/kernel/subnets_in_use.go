@@ -18,8 +18,8 @@ import (
 )
 
 // InUse returns the prefixes that a new subnet must not overlap: destinations of routes in all
-// tables (except default routes), the host's addresses with their prefix lengths, not masked, and
-// its name servers.
+// tables (except default and throw routes), the host's addresses with their prefix lengths, not
+// masked, and its name servers.
 func (k *Kernel) InUse(ctx context.Context) ([]netip.Prefix, error) {
 	routes, err := k.links.Routes(ctx, unix.RT_TABLE_UNSPEC)
 	if err != nil {
@@ -32,6 +32,8 @@ func (k *Kernel) InUse(ctx context.Context) ([]netip.Prefix, error) {
 		}
 		switch r.Type {
 		case unix.RTN_LOCAL, unix.RTN_BROADCAST, unix.RTN_ANYCAST, unix.RTN_MULTICAST:
+			continue
+		case unix.RTN_THROW: // It leads nowhere, and weft has one for each private range.
 			continue
 		}
 		out = append(out, r.To.Masked())
