@@ -33,7 +33,7 @@ func TestEncryptedSwarmNetworkNeedsSecretAndShowsNoKey(t *testing.T) {
 	}
 	removeSoon(t, u.e, "green")
 
-	u.runs(remedy)
+	u.runs(strings.NewReplacer(choosePassword...).Replace(remedy))
 	u.runs(create)
 	waittest.Until(t, "the network's option has hosts, and no key", func() bool { return strings.HasPrefix(joinOption(), "@") })
 	removeSoon(t, u.e, "green")

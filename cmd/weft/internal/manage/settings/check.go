@@ -38,6 +38,9 @@ func (h Host) Check(plugin *engine.Managed, given Values) (Values, error) {
 			changes[name] = value
 		}
 	}
+	if err := checkNewPassword(changes["SECRET"]); err != nil {
+		return nil, err
+	}
 	merged := maps.Clone(current)
 	maps.Copy(merged, changes)
 	if err := h.checkEngineSource(merged[EngineSource], changes[EngineSource] != ""); err != nil {
@@ -95,6 +98,18 @@ func checkMisplacedSecret(name, value string) error {
 		return inputErrorf("%s: its value has another =; write each KEY=VALUE as an argument of its own", name)
 	case strings.Contains(value, "@"):
 		return inputErrorf("%s=%s: write it without @; for a token, type weft cluster join TOKEN", name, withoutCredentials(name, value))
+	}
+	return nil
+}
+
+// checkNewPassword refuses a blank password, and the placeholder in the commands that weft prints.
+func checkNewPassword(password string) error {
+	const advice = "choose a password of your own, the same on all hosts"
+	switch {
+	case password == "PASSWORD":
+		return inputErrorf("SECRET=PASSWORD: this is the manual's placeholder, which everybody knows; %s", advice)
+	case password != "" && strings.TrimSpace(password) == "":
+		return inputErrorf("SECRET: its value is only white space; %s", advice)
 	}
 	return nil
 }

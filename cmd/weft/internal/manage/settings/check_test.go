@@ -55,6 +55,7 @@ func TestCheckReturnsWhatDiffers(t *testing.T) {
 		{"LOG_FORMAT=json SCOPE=wrong", "LOG_FORMAT= SCOPE=", "LOG_FORMAT=plain SCOPE="},
 		{"GRACE=wrong", "SECRET=a=b@c", "SECRET=a=b@c"},
 		{"SECRET=a", "PEERS=b", "PEERS=b"},
+		{"SECRET=PASSWORD", "PEERS=b SECRET=PASSWORD", "PEERS=b"},
 		{"SCOPE=global", "PEERS=b", "PEERS=b"},
 		{"PEERS=a", "PEERS=a,b GRACE=1m", "GRACE=1m PEERS=a,b"}, // This cluster runs without a password already.
 	} {
@@ -86,6 +87,7 @@ func TestCheckRefusesWithoutShowingSecrets(t *testing.T) {
 		{"", "engine.source=/dev/null/none", "not found"},
 		{"", "PEERS=a", "`weft set PEERS=a SECRET=PASSWORD`"},
 		{"PEERS=a SECRET=hunter2", "SECRET=", "PEERS needs SECRET"},
+		{"PEERS=a", "SECRET=PASSWORD", "a password of your own"},
 		{"PEERS=a", "STORE=etcd://a", "both set"},
 		{"PEERS=hunter2@a", "GRACE=1m", "not a host"},
 	} {
@@ -93,6 +95,13 @@ func TestCheckRefusesWithoutShowingSecrets(t *testing.T) {
 		if !errors.As(err, new(InputError)) || !strings.Contains(err.Error(), c.want) || strings.Contains(strings.ToLower(err.Error()), "hunter") {
 			t.Errorf("%q: %v; want %q and no secret", c.args, err, c.want)
 		}
+	}
+}
+
+func TestCheckRefusesBlankPassword(t *testing.T) {
+	_, err := Host{Root: t.TempDir()}.Check(pluginWith(t), Values{"PEERS": "a", "SECRET": " "})
+	if !errors.As(err, new(InputError)) || !strings.Contains(err.Error(), "only white space") {
+		t.Errorf("got %v, want a refusal of the blank password", err)
 	}
 }
 
