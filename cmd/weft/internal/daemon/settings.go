@@ -148,7 +148,7 @@ func (s Settings) defaultBinding() (netip.Addr, error) {
 		return netip.Addr{}, nil
 	}
 	addr, err := netip.ParseAddr(s.hostBinding)
-	if err != nil || !addr.Is4() {
+	if err != nil || !addr.Is4() || addr.IsMulticast() || addr == netip.AddrFrom4([4]byte{255, 255, 255, 255}) {
 		return netip.Addr{}, errors.New("write an IPv4 address of this host, such as 127.0.0.1")
 	}
 	return addr, nil

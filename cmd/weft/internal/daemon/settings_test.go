@@ -182,3 +182,11 @@ func TestDefaultPathsFollowTheInstanceName(t *testing.T) {
 		}
 	}
 }
+
+func TestHostBindingMustBeUnicast(t *testing.T) {
+	for _, address := range []string{"224.0.0.1", "255.255.255.255"} {
+		if _, err := (Settings{hostBinding: address}).defaultBinding(); err == nil {
+			t.Errorf("HOST_BINDING=%s is accepted", address)
+		}
+	}
+}
