@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 // Any word that is no keyword is a group, so a rule with another firewall's keyword, or with the name of a site, matches
@@ -22,6 +23,16 @@ var ambiguousSynonyms = map[string]string{"extern": "internet", "external": "int
 
 // siteName matches a name that ends like a top-level domain. A group such as api.v2 does not.
 var siteName = regexp.MustCompile(`\.([a-z]{2,}|xn--[a-z0-9-]+)$`)
+
+// isSitePattern reports whether a word is a site in a form that no group can have: a URL, or a name with a wildcard or a
+// final dot.
+func isSitePattern(word string) bool {
+	if strings.HasPrefix(word, "http://") || strings.HasPrefix(word, "https://") {
+		return true
+	}
+	name, absolute := strings.CutSuffix(word, ".")
+	return (absolute || strings.HasPrefix(name, "*.")) && siteName.MatchString(name)
+}
 
 // CheckGroupNames returns an error for the first rule with a group that was probably meant as a keyword or a site.
 func (p Policy) CheckGroupNames() error {

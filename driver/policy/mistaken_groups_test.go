@@ -28,3 +28,11 @@ func TestOnlyNewPolicyIsRefusedForForeignKeywordsAndSites(t *testing.T) {
 		}
 	}
 }
+
+func TestRuleWithURLOrWildcardPointsToEgressAllow(t *testing.T) {
+	for _, site := range []string{"*.example.com", "example.com.", "https://example.com", "http://example.com/ads"} {
+		if _, err := ParseRules("* -> " + site); err == nil || !strings.Contains(err.Error(), "egress_allow") {
+			t.Errorf("%s: got %v, want advice to use egress_allow", site, err)
+		}
+	}
+}

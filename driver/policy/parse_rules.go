@@ -181,6 +181,10 @@ func parsePeer(word string) ([]Peer, error) {
 	if k, ok := words[word]; ok {
 		return []Peer{{Kind: k}}, nil
 	}
+	if isSitePattern(word) {
+		return nil, fmt.Errorf("%q is a site, which no rule can name; write its addresses, "+
+			"or list the allowed sites in the option egress_allow", clip(word))
+	}
 	if strings.ContainsAny(word, "/:") || isAddr(word) {
 		return parseAddresses(word)
 	}
