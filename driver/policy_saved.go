@@ -53,7 +53,8 @@ func (d *Driver) ForgetPolicy(ctx context.Context, word string) error {
 	}
 	reported, err := d.savedPorts.ForgetPolicy(ctx, word, d.portNetworks())
 	if err == nil && !saved && !reported {
-		return fmt.Errorf("no removed network %s has left a policy; to change that of an existing network, use `weft policy set`", record.Clip(word))
+		return fmt.Errorf("no removed network %q has left a policy; write its full name, such as PROJECT_default, "+
+			"or use `weft policy set` for an existing network", record.Clip(word))
 	}
 	return err
 }

@@ -224,8 +224,8 @@ func TestPolicyThatAlsoOpensRefusesOnlyItsContainers(t *testing.T) {
 	r.run("db", "shop")
 	r.wantPolicy("shop", onlyPort81)
 	r.wantLostPolicy()
-	if err := r.d.ForgetPolicy(t.Context(), "shop"); err == nil {
-		t.Error("a policy was forgotten twice")
+	if err := r.d.ForgetPolicy(t.Context(), "shop"); err == nil || !strings.Contains(err.Error(), `"shop" has left a policy; write its full name`) {
+		t.Errorf("forgetting a policy twice: got %v, want a refusal that asks for the full name", err)
 	}
 }
 
