@@ -22,11 +22,22 @@ func (s *Settings) IgnoresMarks() (bool, error) {
 		return false, fmt.Errorf("read sysctls: %w", err)
 	}
 	for _, l := range links {
-		if on, err := s.On("net/ipv4/conf/" + l.Name() + "/rp_filter"); on || err != nil {
-			return on, err
+		if ignores, err := s.linkIgnoresMarks(l.Name()); ignores || err != nil {
+			return ignores, err
 		}
 	}
 	return false, nil
+}
+
+// linkIgnoresMarks is IgnoresMarks for one link. The links of [Settings.PortsOnly] filter, but have their own
+// src_valid_mark.
+func (s *Settings) linkIgnoresMarks(link string) (bool, error) {
+	filters, err := s.On("net/ipv4/conf/" + link + "/rp_filter")
+	if !filters || err != nil {
+		return false, err
+	}
+	heeds, err := s.On("net/ipv4/conf/" + link + "/src_valid_mark")
+	return !heeds, err
 }
 
 // HeedMarks makes reverse path filtering heed the marks of packets. The setting affects other programs' marks too, so
