@@ -248,7 +248,7 @@ func downgradeAndUpgrade(t *testing.T, commit string) {
 		removeContainer[name] = h.runInNamespace("web", name, pools[name])
 	}
 	policy := filepath.Join(h.dir, "policy")
-	if err := os.WriteFile(policy, []byte("policy=closed\nallow web -> db tcp 5432\n"), 0o600); err != nil {
+	if err := os.WriteFile(policy, []byte("policy=closed\nallow web -> db tcp 5432\nallow lan,internet -> *\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	h.command("policy", "set", servetest.HexID("policy"), policy)

@@ -34,6 +34,8 @@ type policyHost struct {
 	dir  string
 	id   string // the network's ID
 	file string // the policy file
+	// gateway6 is the gateway of the network's IPv6 subnet. An overlay that was created with egress=engine may lack it.
+	gateway6 string
 }
 
 // policyHosts returns hosts on one LAN that know each other, and the LAN.
@@ -66,7 +68,7 @@ func (h *policyHost) create(options string) (status int, answer map[string]any) 
 	h.t.Helper()
 	return h.Call(h.t, "NetworkDriver.CreateNetwork", fmt.Sprintf(
 		`{"NetworkID":%q,"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"7"%s}},`+
-			`"IPv4Data":[{"Pool":"10.44.0.0/16","Gateway":"10.44.255.1/16"}],"IPv6Data":[{"Pool":"fd44::/64"}]}`, h.id, options))
+			`"IPv4Data":[{"Pool":"10.44.0.0/16","Gateway":"10.44.255.1/16"}],"IPv6Data":[{"Pool":"fd44::/64","Gateway":%q}]}`, h.id, options, h.gateway6))
 }
 
 // policyBox is a container that listens at ports 80 and 5432.

@@ -203,6 +203,7 @@ func newTwoReleases(t *testing.T, program string, env func(*netnstest.NS) []stri
 		h := &upgradedHost{policyHost: &policyHost{t: t, n: n, ns: netnstest.New(t), dir: t.TempDir(), id: strings.Repeat(fmt.Sprint(n), 64)},
 			names: map[string]string{}}
 		h.file, h.env = filepath.Join(h.dir, "policy"), env(h.ns)
+		h.gateway6 = "fd44::ff:1/64"
 		lan.Exec("sh", "-ec", fmt.Sprintf("ip link add p%d type veth peer name lan0 netns /proc/%d/fd/%d; ip link set p%[1]d master lan up", n, os.Getpid(),
 			h.ns.Fd()))
 		h.ns.Exec("sh", "-ec", fmt.Sprintf("ip addr add 192.0.2.%d/24 dev lan0; ip link set lan0 up", n))

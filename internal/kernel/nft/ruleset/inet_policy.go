@@ -173,9 +173,6 @@ func policies(support Support) []Rule {
 		in("both_policies", jump("out_of_network")),
 		in("both_policies", jump("into_network")),
 		in("to_host", isLoopback(), accept),
-		// A container may send replies from its addresses on other networks. With a new connection from such an
-		// address, it would pass for a client on the LAN.
-		in("translated", ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), isIn(policed, iif), isIn("bridges", iif), failsReversePath(), drop()),
 		// The proxy has checked the policy for its real client, and marks its packets. The connection has the mark
 		// already, unless it began while the table was missing.
 		in("from_host", request, allowed(), setConnAcceptMark(), accept),
@@ -200,6 +197,11 @@ func policies(support Support) []Rule {
 			in("from_host", reply, isByte(l4proto, proto), is(sport, port(53)), accept))
 	}
 	for _, v6 := range families {
+		// A container may send replies from its addresses on other networks. With a new connection from such an
+		// address, it would pass for a client on the LAN. The set hairpin has the network's own subnets: the host has
+		// no route to one without a gateway, whose frames pass here with br_netfilter.
+		rs = append(rs, in("translated", ctBits(expr.CtKeySTATE, expr.CtStateBitNEW), isIn(policed, iif), isIn("bridges", iif),
+			failsReversePath(), family(v6), isNotIn(suffix("hairpin", v6), saddr(v6), iif), drop()))
 		rs = append(rs, policiesOf(support, v6)...)
 	}
 	// The kernel derives the priority of a packet that it forwards from the type of service (rt_tos2priority).
