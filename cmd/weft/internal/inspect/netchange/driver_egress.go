@@ -21,12 +21,13 @@ func DriverEgressAdvice(e *engine.Engine, own status.Network) string {
 	if own.Tenant() != "" {
 		return compose.NetworkAdvice("create network "+n.Name+" again with --internal and without the option egress", n.Labels.ComposeVersion)
 	}
+	const allowFirst = "allow what must pass, as with `lan -> web tcp 80`; "
 	if own.SubnetOverlaps {
-		return compose.NetworkAdvice("create network "+n.Name+" again with another --subnet", n.Labels.ComposeVersion)
+		return allowFirst + compose.NetworkAdvice("create network "+n.Name+" again with another --subnet", n.Labels.ComposeVersion)
 	}
 	advice := Advice(n, own, Option("egress", "driver"))
 	if own.Options["host_address"] != "" {
 		advice = "give up the host's address with `weft expose " + n.Name + " --remove`; then " + advice
 	}
-	return "if a program such as Traefik reads the containers' ports from Docker, first give it these by labels; " + advice
+	return allowFirst + "if a program such as Traefik reads the containers' ports from Docker, first give it these by labels; " + advice
 }

@@ -25,12 +25,8 @@ func findBypassedPolicies(f Facts) (notes []string) {
 		}
 		own.SubnetOverlaps = f.overlapsOtherNetwork(own)
 		if reason := f.whyEngineEgressStays(own); reason != "" {
-			advice := netchange.DriverEgressAdvice(f.Engine, own)
-			if own.Tenant() == "" {
-				advice = "before you close them, allow what must pass, as with `lan -> web tcp 80`; " + advice
-			}
 			notes = append(notes, fmt.Sprintf("error: %s: published ports and traffic to the outside bypass %s, also after the upgrade, because %s; %s",
-				subject(n), record.Clip(limits[0]), reason, advice))
+				subject(n), record.Clip(limits[0]), reason, netchange.DriverEgressAdvice(f.Engine, own)))
 			continue
 		}
 		notes = append(notes, fmt.Sprintf("%s: from each container's next start, its policy also limits published ports and traffic to the outside, "+
