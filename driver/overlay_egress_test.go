@@ -198,35 +198,36 @@ func TestExistingOverlaySwitchesToDriverEgressWhenAContainerStarts(t *testing.T)
 
 func TestOverlayThatCannotSwitchStartsItsContainersAndSaysWhy(t *testing.T) {
 	plain := overlayWith(net1, `"policy":"open"`)
-	for reason, create := range map[string]func(*rig) error{
-		"no gateway address": func(r *rig) error {
+	for reason, create := range map[string]func(*testing.T, *rig){
+		"no gateway address": func(_ *testing.T, r *rig) {
 			r.must("CreateNetwork", withoutGateway(plain))
-			return nil
 		},
-		"weft expose": func(r *rig) error {
+		"weft expose": func(t *testing.T, r *rig) {
+			t.Helper()
 			r.must("CreateNetwork", plain)
-			return r.d.Expose(t.Context(), net1, prefixes("10.1.0.9/24"))
+			if err := r.d.Expose(t.Context(), net1, prefixes("10.1.0.9/24")); err != nil {
+				t.Fatal(err)
+			}
 		},
-		"would hide": func(r *rig) error {
+		"would hide": func(t *testing.T, r *rig) {
+			t.Helper()
 			r.must("CreateNetwork", plain)
-			return r.d.KeepEngineEgress(t.Context(), net1)
+			if err := r.d.KeepEngineEgress(t.Context(), net1); err != nil {
+				t.Fatal(err)
+			}
 		},
-		"overlaps with that of eth0": func(r *rig) error {
+		"overlaps with that of eth0": func(_ *testing.T, r *rig) {
 			r.must("CreateNetwork", plain)
 			r.host.addressed = map[string][]netip.Prefix{"eth0": prefixes("10.1.7.2/16")}
-			return nil
 		},
-		"in use on host h2": func(r *rig) error {
+		"in use on host h2": func(_ *testing.T, r *rig) {
 			r.must("CreateNetwork", plain)
 			r.cluster.elsewhere[netip.MustParseAddr("10.1.0.1")] = "h2"
-			return nil
 		},
 	} {
 		t.Run(reason, func(t *testing.T) {
 			r := newOverlayEgressRig(t)
-			if err := create(r); err != nil {
-				t.Fatal(err)
-			}
+			create(t, r)
 			r.followClosedPolicy()
 			r.restart()
 			r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))

@@ -88,13 +88,13 @@ func (p Policy) sampleOutsiders() []Party {
 				continue
 			}
 			party := Party{Addr: a}
-			kind := fmt.Sprint(Private(a), p.isOnLink(party))
+			var around []netip.Prefix
 			for _, n := range named {
 				if (Peer{Kind: KindNet, Net: n}).covers(party) {
-					kind += " " + n.String()
+					around = append(around, n)
 				}
 			}
-			samples[kind] = party
+			samples[fmt.Sprint(Private(a), p.isOnLink(party), around)] = party
 		}
 	}
 	return slices.Collect(maps.Values(samples))

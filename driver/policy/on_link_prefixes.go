@@ -59,7 +59,7 @@ func (p Policy) asLAN(x Party) Party {
 }
 
 // private reports whether an outside address matches lan, and not internet.
-func (x Party) private() bool { return x.countsAsLAN || Private(x.Addr) }
+func (p Party) private() bool { return p.countsAsLAN || Private(p.Addr) }
 
 // DependsOnLink reports whether the host's on-link prefixes can change a verdict of the Table.
 func (t *Table) DependsOnLink() bool { return t != nil && t.dependsOnLink }

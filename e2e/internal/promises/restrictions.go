@@ -120,7 +120,7 @@ var Restrictions = []Restriction{
 	{
 		Name: "sandbox", Modes: []Mode{Bridge, Overlay},
 		options: map[string]string{"egress": "driver", "egress_allow": "pypi.test,9.9.9.0/24,2620:fe::/64"}, // An overlay requires both.
-		closed: kinds(toInternet, toLAN, toHost, dnsQuery), open: kinds(toListed, toSibling, fromLAN), holdsWithoutFirewall: true,
+		closed:  kinds(toInternet, toLAN, toHost, dnsQuery), open: kinds(toListed, toSibling, fromLAN), holdsWithoutFirewall: true,
 	},
 	{
 		Name: "vpn-down", Modes: []Mode{Bridge}, options: map[string]string{"egress": "group:vpn"}, ipv4Only: true,

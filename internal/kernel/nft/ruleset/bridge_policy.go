@@ -73,7 +73,7 @@ func policyFrameChains(t *nftables.Table) []*nftables.Chain {
 		// Chain after_local_in removes the mark of an accepted frame, because the host may route it to another network.
 		{
 			Name: "after_local_in", Table: t, Type: nftables.ChainTypeFilter, Hooknum: nftables.ChainHookInput,
-			Priority: nftables.ChainPriorityRef(prio + 1), Policy: &accept,
+			Priority: new(prio + 1), Policy: &accept,
 		},
 	}
 	for _, name := range []string{

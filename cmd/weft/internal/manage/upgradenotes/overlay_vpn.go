@@ -37,7 +37,7 @@ func (f *Facts) readVPNBypasses(ctx context.Context) error {
 	defer k.Close()
 	u, err := k.Underlay(ctx, from.String())
 	if err != nil {
-		return nil //nolint:nilerr // Without its underlay, the host has no tunnel that works.
+		return nil // Without its underlay, the host has no tunnel that works.
 	}
 	members := slices.SortedFunc(maps.Keys(hosts), netip.Addr.Compare)
 	routes, vpns, err := k.MemberRoutes(ctx, from, members)
