@@ -42,7 +42,9 @@ type Facts struct {
 	Policies []matrix.Network
 	// Links lists the host's interfaces.
 	Links []hostinfo.Link
-	// Firewall returns the host's rules. It reads them at the first call.
+	// Rules returns the host's rules as its tools list them. It reads them at the first call.
+	Rules func() hostrules.Listings
+	// Firewall returns the same rules, parsed.
 	Firewall func() *rulediff.Firewall
 	// VPNBypasses has the hosts that plain overlay networks reach past their VPN. It is empty like Status.
 	VPNBypasses []VPNBypass
@@ -63,7 +65,8 @@ func Read(ctx context.Context, client engine.Client, plugin *engine.Managed) (Fa
 	membersErr := f.readGatewayMembers(ctx)
 	topology, linksErr := hostinfo.ReadTopology(ctx, "/sys")
 	f.Links = topology.Links
-	f.Firewall = sync.OnceValue(func() *rulediff.Firewall { return rulediff.Parse(hostrules.Read(ctx, true).Listings) })
+	f.Rules = sync.OnceValue(func() hostrules.Listings { return hostrules.Read(ctx, true).Listings })
+	f.Firewall = sync.OnceValue(func() *rulediff.Firewall { return rulediff.Parse(f.Rules()) })
 	routesErr := f.readVPNBypasses(ctx)
 	readersErr := f.readPortReaders(ctx, client)
 	return f, errors.Join(settingsErr, engineErr, pluginErr, membersErr, linksErr, routesErr, readersErr)

@@ -29,6 +29,7 @@ var checks = []check{
 	{"1.3.0", findSwarmEncryptionWithoutPassword},
 	{"1.3.0", findKeysFromBeforePassword},
 	{"1.3.0", findIPv4ForwardingByWeft},
+	{"1.3.0", findSandboxesBesideTPROXY},
 	{"1.3.0", findFurtherNetworksBehindGateways},
 	{"1.3.0", findBypassedPolicies},
 	{"1.3.0", findEngineEgressInFiles},
