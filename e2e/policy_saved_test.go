@@ -126,7 +126,7 @@ func TestPolicyOfCommandFollowsTaskToNodeThatNeverHadNetwork(t *testing.T) {
 	manager, worker := hosts[0], hosts[1]
 	manager.InitSwarm(t)
 	worker.JoinSwarm(t, manager, "worker")
-	manager.Must(t, "network", "create", "-d", harness.Driver, "--subnet", "10.44.0.0/24", "green")
+	manager.Must(t, "network", "create", "-d", harness.Driver, "--subnet", "10.44.0.0/24", "-o", "egress=driver", "green")
 	runOn := func(node *harness.Engine, role string) {
 		manager.Must(t, "service", "create", "--detach", "--no-resolve-image", "--name", role, "--network", "green",
 			"--endpoint-mode", "dnsrr", "--stop-grace-period", "0s", "--constraint", "node.role=="+role, harness.Image)

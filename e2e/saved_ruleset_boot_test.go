@@ -78,7 +78,7 @@ func TestOwnersFirewallLoadsAtBootFromSavedRuleset(t *testing.T) {
 	if out := h.Must(t, "weft-plugin/weft install 2>&1"); !strings.Contains(out, dropIn) {
 		t.Errorf("weft install does not name the drop-in: %s", out)
 	}
-	h.Must(t, `weft network create blue --overlay
+	h.Must(t, `docker network create -d weft:latest --ipam-driver weft:latest --subnet 10.44.0.0/24 -o mode=overlay blue
 		weft network create shop -o rate_out=10mbit
 		docker run -d --restart always --name app --network blue nginx
 		docker run -d --restart always --name web --network shop -p 8080:80 nginx
