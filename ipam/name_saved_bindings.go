@@ -83,8 +83,11 @@ func (p *pool) namedAddressesLocked() []book.Binding {
 // allocateWithSavedBindings assigns an address through the pool's backend. It prefers the address that the container's
 // name had in a removed network, and avoids the addresses of other names.
 func (i *IPAM) allocateWithSavedBindings(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
-	if r.kind == book.Gateway || p.Global() {
+	if p.Global() {
 		return i.authority(p.Pool).allocate(ctx, p, r)
+	}
+	if r.kind == book.Gateway {
+		return i.allocateGateway(ctx, p, r)
 	}
 	own := i.applySavedBindings(ctx, p, &r)
 	a, reserved, err = i.allocateFormer(ctx, p, r)
@@ -95,6 +98,30 @@ func (i *IPAM) allocateWithSavedBindings(ctx context.Context, p *pool, r address
 	if err := i.savedBindings.Delete(ctx, own...); err != nil {
 		i.log.WithField("pool", p.Prefix.String()).WithError(err).Debug("deleting the record of a removed network's name failed")
 	}
+	return a, reserved, nil
+}
+
+// allocateGateway assigns a gateway through the pool's backend. In a removed network without a gateway, a container may
+// have had the first address. The gateway then gets the last one, which --ip is least likely to ask for. In a
+// divided space, other hosts begin at that end, so the ledger chooses.
+func (i *IPAM) allocateGateway(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
+	source := i.authority(p.Pool)
+	first, last := r.id.Auto()
+	saved := i.savedAddresses(p.Pool)
+	p.mu.Lock()
+	weftChooses := !r.want.IsValid() && !p.Gateway(r.id.Sub).IsValid() && (p.Local() || p.Shared())
+	p.mu.Unlock()
+	if !weftChooses || !slices.Contains(saved, first) || slices.Contains(saved, last) {
+		return source.allocate(ctx, p, r)
+	}
+	exact := r
+	exact.want = last
+	if a, reserved, err = source.allocate(ctx, p, exact); err != nil { // Other hosts may have agreed on another gateway.
+		return source.allocate(ctx, p, r)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.Guess = a
 	return a, reserved, nil
 }
 

@@ -40,6 +40,13 @@ func TestNameKeepsAddressWhenNetworkIsRecreated(t *testing.T) {
 			unpool P -> ok
 			pool local fd00:1::/64 -> …
 			addr P for web -> fd00:1::2/64`,
+		"in a network that gets a gateway": `
+			pool local 10.1.0.0/24 -> …
+			addr P for db -> 10.1.0.1/24
+			unpool P -> ok
+			pool local 10.1.0.0/24 -> …
+			gw P -> 10.1.0.254/24
+			addr P for db -> 10.1.0.1/24`,
 		"a subnet that weft picks, under another driver": `
 			pool local 4 -> …
 			addr P for db -> ….1/24
@@ -285,4 +292,39 @@ func TestNameKeepsAddressWhenDividedSpaceIsRejoined(t *testing.T) {
 			t.Errorf("%d addresses are assigned, want 3", n)
 		}
 	})
+}
+
+// The hosts give an overlay egress=driver one after the other, so its gateway is chosen while containers have addresses.
+func TestNameKeepsAddressWhenDividedSpaceGetsGateway(t *testing.T) {
+	for name, script := range map[string]string{
+		"first on the host with the first address": `
+			alpha: unpool P -> ok
+			alpha: %[1]s
+			alpha: gw P -> 10.44.0.…/24
+			alpha: addr P for db -> 10.44.0.1/24
+			beta: unpool P -> ok
+			beta: %[1]s
+			beta: gw P -> 10.44.0.…/24
+			beta: addr P for web -> 10.44.0.251/24`,
+		"first on the other host": `
+			beta: unpool P -> ok
+			beta: %[1]s
+			beta: gw P -> 10.44.0.…/24
+			beta: addr P for web -> 10.44.0.251/24
+			alpha: unpool P -> ok
+			alpha: %[1]s
+			alpha: gw P -> 10.44.0.…/24
+			alpha: addr P for db -> 10.44.0.1/24`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, all := newSites(t, 2)
+				play(t, l, all, div24, fmt.Sprintf(`
+					alpha: %[1]s
+					beta: %[1]s
+					alpha: addr P for db -> 10.44.0.1/24
+					beta: addr P for web -> 10.44.0.251/24`+script, "pool local 10.44.0.0/24 space=blue -> P"))
+			})
+		})
+	}
 }

@@ -22,12 +22,16 @@ func (l *Ledger) Gateway(ctx context.Context, want netip.Addr) (gw netip.Addr, e
 			}
 			return gw, nil
 		}
+		kept := l.KeptElsewhere()
+		for _, a := range l.savedHere() {
+			kept[a] = true
+		}
 		var other *NotOwnedError
 		err = l.change(ctx, func(h *ledgerRecord) error {
 			if h.Map.Terms.Gateway.IsValid() {
 				return nil // another host has set the gateway meanwhile
 			}
-			a, err := l.freeGatewayLocked(h, want)
+			a, err := l.freeGatewayLocked(h, want, kept)
 			if err == nil && h.Map.Owner(a) != "" {
 				h.Map, err = h.Map.Give(l.host, "", "", netipx.IPRangeFrom(a, a))
 			}
@@ -49,8 +53,9 @@ func (l *Ledger) Gateway(ctx context.Context, want netip.Addr) (gw netip.Addr, e
 	return gw, ErrNoneLeft
 }
 
-// freeGatewayLocked returns the address that may become the gateway; the pool and the ledger are locked.
-func (l *Ledger) freeGatewayLocked(h *ledgerRecord, want netip.Addr) (netip.Addr, error) {
+// freeGatewayLocked returns the address that may become the gateway; the pool and the ledger are locked. It chooses
+// an address that is kept for a name of a removed network only if the host has no other.
+func (l *Ledger) freeGatewayLocked(h *ledgerRecord, want netip.Addr, kept map[netip.Addr]bool) (netip.Addr, error) {
 	p := l.pool
 	if want.IsValid() {
 		name := p.ReservedFor(want)
@@ -68,10 +73,12 @@ func (l *Ledger) freeGatewayLocked(h *ledgerRecord, want netip.Addr) (netip.Addr
 	if old := h.Map.Of(""); len(old) > 0 {
 		return old[0].From(), nil
 	}
-	for _, r := range h.Map.Of(l.host) {
-		s := book.Search{First: r.From(), Last: r.To(), Skip: func(netip.Addr) bool { return false }, Lowest: true}
-		if a, ok := p.Next(s, time.Time{}); ok {
-			return a, nil
+	for _, avoided := range []map[netip.Addr]bool{kept, nil} {
+		for _, r := range h.Map.Of(l.host) {
+			s := book.Search{First: r.From(), Last: r.To(), Skip: func(a netip.Addr) bool { return avoided[a] }, Lowest: true}
+			if a, ok := p.Next(s, time.Time{}); ok {
+				return a, nil
+			}
 		}
 	}
 	return want, ErrNoneLeft
