@@ -270,6 +270,7 @@ func TestIPv6ForwardingWithDockersNftablesBackend(t *testing.T) {
 	h.Must(t, "network", "rm", "builtin")
 	h.Stop(t)
 	h.Config["ip-forward"] = true
+	h.Net(t, "sysctl", "-w", "net.ipv4.ip_forward=1") // With this backend, Docker does not start without it.
 	h.Start(t)
 	advice := []string{"net.ipv6.conf.all.forwarding=1"}
 	h.Refuses(t, advice, create...)

@@ -86,7 +86,7 @@ func hostAccessAdmitsHostAndBridges(c reachability.Case) (reachability.Want, boo
 // hostAccessLeavesVirtualMachinesToFirewall follows the policy of FORWARD. Docker always sets DROP for IPv4. For IPv6,
 // it does so only if one of its own bridges has IPv6, and otherwise weft's guard spares the virtual machine's bridge.
 func hostAccessLeavesVirtualMachinesToFirewall(c reachability.Case) (reachability.Want, bool) {
-	policyAccepts := c.Target.Addr().Is6() && !c.HasDockerBridgeWithIPv6()
+	policyAccepts := c.Target.Addr().Is6() && !c.HasDockerBridgeWithIPv6() && !c.FirewallDropsForwarded
 	return reachability.Want{Open: policyAccepts && !c.DropRules}, c.From.IsVM() && c.HasHostAccess(c.To)
 }
 

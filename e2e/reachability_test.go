@@ -58,7 +58,7 @@ func TestEveryPathBehindFirewallMatchesDocker(t *testing.T) {
 	harness.OnlyNightly(t, "ufw and firewalld; before landing, see TestEveryPathMatchesDocker")
 	for name, start := range map[string]func(*testing.T, *harness.Engine){"ufw": bootWithUFW, "firewalld": bootWithFirewalld} {
 		t.Run(name, func(t *testing.T) {
-			plan := reachability.Plan{Layout: reachability.HomeServer(), Firewall: start, Explain: true}
+			plan := reachability.Plan{Layout: reachability.HomeServer(), Firewall: start, Explain: true, FirewallDropsForwarded: name == "ufw"}
 			compareEveryPath(t, plan, []driverMix{onlyWeft, withHostAccess}, asBooted, withBridgeNetfilter)
 		})
 	}

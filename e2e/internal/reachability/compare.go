@@ -20,6 +20,8 @@ type Case struct {
 	Drivers
 	Condition
 	Docker Results // of all paths
+	// FirewallDropsForwarded is that of the Plan.
+	FirewallDropsForwarded bool
 }
 
 // Want is what weft must do on a path.
@@ -61,7 +63,7 @@ func Compare(t *testing.T, docker, weft *Site, c Condition, differences []Differ
 	judgeAll := func() (wrong []mismatch) {
 		for _, p := range paths {
 			got := weft.results[c][p]
-			row, ok := judge(Case{p, weft.drivers, c, docker.results[c]}, got, differences)
+			row, ok := judge(Case{p, weft.drivers, c, docker.results[c], weft.FirewallDropsForwarded}, got, differences)
 			if !ok {
 				wrong = append(wrong, mismatch{p, docker.results[c][p], got, row})
 			}

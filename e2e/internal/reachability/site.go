@@ -36,6 +36,8 @@ type Plan struct {
 	Bundle   string                            // the plugin to install, if not build/plugin
 	Firewall func(*testing.T, *harness.Engine) // runs on the host before Docker starts; may be nil
 	Explain  bool                              // whether the test checks weft explain too
+	// FirewallDropsForwarded is set if Firewall gives FORWARD the policy DROP in both IP families, as ufw does.
+	FirewallDropsForwarded bool
 }
 
 // Site is a running host with its containers and the devices around it.
