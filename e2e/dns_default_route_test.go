@@ -318,6 +318,7 @@ func TestDNSDefaultRouteSurvivesGoingBack(t *testing.T) {
 	h.runs("weft set " + dnsRouteSetting + "=true")
 	h.restartsContainers()
 
+	h.e.Allow("restored: ", 6, 6, "only this release has two routing rules and a route for egress_allow")
 	upgrade(earlier)
 	h.wantOnlyAllowedNames()
 	h.wantNothingLeaks()
