@@ -443,6 +443,9 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 	if !slices.ContainsFunc(was.Endpoints, func(e status.Endpoint) bool { return e.Router.IsValid() }) { // Release e9ad47f did not have these.
 		left = append(left, "Status.Endpoints.Router", "Status.Networks.Subnets.FollowsRouter", "IdleLeases")
 	}
+	if !slices.ContainsFunc(was.Networks, func(n status.Network) bool { return len(n.BypassedLimits) > 0 }) { // Release 1.3.0 did not have these.
+		left = append(left, "Status.Networks.BypassedLimits", "Status.Networks.EngineEgressReason", "Status.Networks.SubnetOverlaps")
+	}
 	if reboot {
 		left = append(left, "Status.Endpoints", "Status.Networks.Endpoints")
 	}
