@@ -1,4 +1,4 @@
-package nft
+package driver
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/kernel/nft"
+	"github.com/weftnet/weft/internal/testutil/netnstest"
 )
 
 // BenchmarkRemoveZonesOfBridgePort measures what a stop adds for a container on an existing bridge with
@@ -19,12 +21,23 @@ func BenchmarkRemoveZonesOfBridgePort(b *testing.B) {
 	}
 	for _, containers := range []int{2, 12} {
 		b.Run(fmt.Sprint(containers, " containers"), func(b *testing.B) {
-			f, _ := newFirewall(b)
+			var f *nft.Firewall
+			var err error
+			netnstest.New(b).Do(func() { f, err = nft.NewFirewall(quiet(), "weft", nil) })
+			if err != nil {
+				b.Fatal(err)
+			}
+			b.Cleanup(f.Close)
+			start := func(container int) {
+				if _, err := f.Add(b.Context(), elementsOf(container)); err != nil {
+					b.Fatal(err)
+				}
+			}
 			for i := 1; i < containers; i++ {
-				mustAdd(b, f, elementsOf(i)...)
+				start(i)
 			}
 			for b.Loop() {
-				mustAdd(b, f, elementsOf(containers)...)
+				start(containers)
 				if err := f.Remove(b.Context(), elementsOf(containers)); err != nil {
 					b.Fatal(err)
 				}
