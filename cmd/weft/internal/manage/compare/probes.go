@@ -175,7 +175,7 @@ func (sc Scope) await(ctx context.Context, probes []Probe) (healthPending bool, 
 			return false, fmt.Errorf("the check was %w", steps.Interrupted(ctx))
 		case <-time.After(ProbeInterval):
 		}
-		all, err := sc.Docker.Containers(context.WithoutCancel(ctx))
+		all, err := sc.Docker.ListAndInspect(context.WithoutCancel(ctx), sc.isMember)
 		if err != nil {
 			return false, err
 		}

@@ -56,6 +56,8 @@ func (sc Scope) members(containers []engine.Container) (list []member) {
 	return list
 }
 
+func (sc Scope) isMember(c engine.Container) bool { return len(sc.members([]engine.Container{c})) > 0 }
+
 // replaced returns the names of the networks that have moved, or were created again with the same driver.
 func (sc Scope) replaced(before, after Networks) []string {
 	moved := sc.Moved(before, after)

@@ -185,7 +185,7 @@ func (p *Plan) checkEdits() error {
 // readProject has Compose resolve the project, and finds its containers.
 func (p *Plan) readProject(ctx context.Context) error {
 	o := p.options
-	all, err := o.Docker.Containers(ctx)
+	all, err := o.Docker.ListContainers(ctx)
 	if err != nil {
 		return err
 	}
@@ -202,6 +202,10 @@ func (p *Plan) readProject(ctx context.Context) error {
 		files = p.files.withOverride()
 	}
 	if err := p.resolve(ctx, files, all); err != nil {
+		return err
+	}
+	all, err = o.Docker.InspectListed(ctx, all, func(c engine.Container) bool { return p.config.owns(c) || portreader.IsCandidate(c) })
+	if err != nil {
 		return err
 	}
 	readers := portreader.Find(all)

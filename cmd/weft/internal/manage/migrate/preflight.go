@@ -97,6 +97,10 @@ func (p *Plan) checkOthers(ctx context.Context) error {
 		if len(outsiders) == 0 {
 			continue
 		}
+		outsiders, err := p.options.Docker.InspectListed(ctx, outsiders, func(engine.Container) bool { return true })
+		if err != nil {
+			return err
+		}
 		if err := readRestorableMACs(ctx, p.options.Docker.Client, network, outsiders); err != nil {
 			return err
 		}

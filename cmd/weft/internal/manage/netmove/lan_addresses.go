@@ -116,7 +116,7 @@ func (p *Plan) changedLANAddresses(ctx context.Context) (lines []string) {
 	if !onLAN(p.move.From.compared()) && !p.Updates() {
 		return nil
 	}
-	all, err := p.options.Docker.Containers(ctx)
+	all, err := p.listContainers(ctx)
 	if err != nil {
 		return []string{fmt.Sprintf("Warning: the addresses were not compared: %v", err)}
 	}

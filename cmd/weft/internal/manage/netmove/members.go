@@ -21,9 +21,26 @@ type member struct {
 	Recreate string `json:",omitempty"`
 }
 
+// listContainers returns all containers of the host, with the details of the members.
+func (p *Plan) listContainers(ctx context.Context) ([]engine.Container, error) {
+	listed, err := p.options.Docker.ListContainers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	isMember := map[string]bool{}
+	for _, c := range p.move.selectMembers(listed) {
+		isMember[c.ID] = true
+	}
+	return p.options.Docker.InspectListed(ctx, listed, func(c engine.Container) bool { return isMember[c.ID] })
+}
+
 // readMembers adds the network's containers to the move, and takes out those that were removed since an earlier run.
 func (p *Plan) readMembers(ctx context.Context) error {
-	all, err := p.options.Docker.Containers(ctx)
+	all, err := p.listContainers(ctx)
+	if err != nil {
+		return err
+	}
+	all, err = p.options.Docker.InspectListed(ctx, all, portreader.IsCandidate)
 	if err != nil {
 		return err
 	}
@@ -53,7 +70,7 @@ func (p *Plan) readMembers(ctx context.Context) error {
 // followMembers reads the containers again during the run. Other programs may remove, create or start them at any time.
 func (p *Plan) followMembers(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
-	all, err := p.options.Docker.Containers(ctx)
+	all, err := p.listContainers(ctx)
 	if err != nil {
 		return err
 	}
@@ -158,7 +175,7 @@ func (j journal) selectMembers(all []engine.Container) (list []engine.Container)
 
 // checkUnchanged makes sure that the plan still holds after the user has read it.
 func (p *Plan) checkUnchanged(ctx context.Context) error {
-	all, err := p.options.Docker.Containers(ctx)
+	all, err := p.listContainers(ctx)
 	if err != nil {
 		return err
 	}
