@@ -219,6 +219,7 @@ func TestBridgeRefusesSubnetOfHostInterface(t *testing.T) {
 		"eth0": {netip.MustParsePrefix("192.168.1.10/24"), netip.MustParsePrefix("2001:db8::10/64")},
 		"lo":   {netip.MustParsePrefix("127.0.0.1/8")},
 	}
+	r.host.routers = map[string][]netip.Addr{"eth0": {netip.MustParseAddr("192.168.1.254")}}
 	refused := func(options, pool, gateway, pool6, gateway6 string) {
 		t.Helper()
 		r.refused("CreateNetwork", onLAN(true, options, pool, gateway, pool6, gateway6), "eth0", "choose another --subnet", "-o mode=macvlan -o parent=eth0")
@@ -237,9 +238,10 @@ func TestBridgeRefusesSubnetOfHostInterface(t *testing.T) {
 	}
 	for _, ok := range []string{
 		onLAN(true, "{}", "192.168.2.0/24", "192.168.2.1", "", ""),
+		onLAN(true, "{}", "192.168.1.64/26", "192.168.1.65", "2001:db8:0:0:1::/80", "2001:db8:0:0:1::1"),
 		onLAN(true, `{"com.docker.network.bridge.inhibit_ipv4":"true"}`, "192.168.1.0/24", "192.168.1.1", "", ""),
-		onLAN(true, `{"bridge":"eth0"}`, "192.168.1.0/24", "192.168.1.1", "", ""),
-		onLAN(true, `{"mode":"macvlan","parent":"eth0"}`, "192.168.1.0/24", "192.168.1.1", "", ""),
+		onLAN(true, `{"bridge":"eth0"}`, "192.168.1.0/24", "192.168.1.254", "", ""),
+		onLAN(true, `{"mode":"macvlan","parent":"eth0"}`, "192.168.1.0/24", "192.168.1.254", "", ""),
 	} {
 		r.must("CreateNetwork", ok)
 		r.must("DeleteNetwork", `{"NetworkID":"`+net1+`"}`)

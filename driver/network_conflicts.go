@@ -2,7 +2,6 @@ package driver
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -58,9 +57,8 @@ func (d *Driver) abandoned(o *network) bool {
 	return len(o.endpoints) == 0 && o.rec.Created.Before(d.started) && d.started.Sub(o.rec.Created) < maxCallTime
 }
 
-// checkHostSubnets rejects a bridge whose subnet overlaps with one of the host's: the host would look for the devices
-// of that LAN on the bridge. The host has no route into a tenant; but see checkTenantSubnets. The addresses of
-// ownBridge do not count.
+// checkHostSubnets rejects a bridge whose subnet would cut the host off from one of its links. The host has no route
+// into a tenant; but see checkTenantSubnets. The addresses of ownBridge do not count.
 func (d *Driver) checkHostSubnets(ctx context.Context, n record.Network, ownBridge string) error {
 	if n.Tenant != "" {
 		return d.checkGatewayBridge(ctx, n)
@@ -77,22 +75,27 @@ func (d *Driver) checkHostSubnets(ctx context.Context, n record.Network, ownBrid
 	if err != nil {
 		return err
 	}
-	for _, s := range n.Subnets {
-		for _, name := range slices.Sorted(maps.Keys(links)) {
-			for _, a := range links[name] {
-				if name == ownBridge || !a.Masked().Overlaps(s.Pool) {
-					continue
-				}
-				// If the conflicting link is a bridge, the error does not suggest macvlan: a bridge more often leads to
-				// other containers than to a LAN.
-				if facts, ok, err := d.host.Link(ctx, name); err == nil && ok && facts.Kind == "bridge" {
-					return fmt.Errorf("subnet %s: this host is in %s by %s (%s); choose another --subnet", s.Pool, a.Masked(), name, a.Addr())
-				}
-				return fmt.Errorf("subnet %s: this host is in %s by %s (%s); "+
-					"choose another --subnet, or for containers with addresses on that LAN, use -o mode=macvlan -o parent=%s",
-					s.Pool, a.Masked(), name, a.Addr(), name)
+	delete(links, ownBridge)
+	for _, name := range slices.Sorted(maps.Keys(links)) {
+		link, err := d.hostLink(ctx, name, links[name])
+		if err != nil {
+			return err
+		}
+		for _, s := range n.Subnets {
+			if err := conflict.WithHost(s, link); err != nil {
+				return err
 			}
 		}
 	}
 	return nil
+}
+
+// hostLink reads the kind and the routers of a link that has the given addresses.
+func (d *Driver) hostLink(ctx context.Context, name string, addrs []netip.Prefix) (conflict.HostLink, error) {
+	facts, _, err := d.host.Link(ctx, name)
+	if err != nil {
+		return conflict.HostLink{}, err
+	}
+	routers, err := d.host.Routers(ctx, name)
+	return conflict.HostLink{Name: name, Kind: facts.Kind, Addrs: addrs, Routers: routers}, err
 }

@@ -117,7 +117,7 @@ func TestExportRefusesFaultUnlessItsOptionChanges(t *testing.T) {
 func TestExportRefusesSubnetThatHostHasJoined(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
-	r.host.addressed = map[string][]netip.Prefix{"vpn0": {netip.MustParsePrefix("10.1.7.2/16")}}
+	r.host.addressed = map[string][]netip.Prefix{"vpn0": {netip.MustParsePrefix("10.1.0.2/16")}}
 	if _, err := r.exportNet1(); err == nil {
 		t.Error("not refused")
 	}

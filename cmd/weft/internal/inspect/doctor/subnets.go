@@ -25,12 +25,23 @@ func checkSubnetOverlaps(f Facts) (list []health.Finding) {
 		}
 		for _, o := range f.Host.Routes {
 			i := slices.IndexFunc(f.Host.Links, func(l link) bool { return l.Name == o.Link })
-			if i >= 0 && !f.Host.Links[i].Ours && o.To.Overlaps(r.To) && !f.isCopyOfLocalSubnet(o) {
+			if i < 0 || f.Host.Links[i].Ours || !o.To.Overlaps(r.To) {
+				continue
+			}
+			if !f.isCopyOfLocalSubnet(o) && !isPartOfIPv6Prefix(r.To, f.Host.Links[i]) {
 				list = append(list, health.SubnetOverlaps.Of(f.networkOfBridge(r.Link), "%s overlaps %s, which leads to %s", r.To, o.To, o.Link))
 			}
 		}
 	}
 	return list
+}
+
+// isPartOfIPv6Prefix reports whether a subnet is a part of an IPv6 prefix that the host has on a link. Nobody gets such
+// a subnet by accident: a server with a single /64 gives its bridges a /80 each.
+func isPartOfIPv6Prefix(subnet netip.Prefix, l link) bool {
+	return subnet.Addr().Is6() && slices.ContainsFunc(l.Addrs, func(own netip.Prefix) bool {
+		return own.Bits() < subnet.Bits() && own.Overlaps(subnet)
+	})
 }
 
 // isCopyOfLocalSubnet reports whether a route only repeats a subnet of the host in the table of a VPN that takes all

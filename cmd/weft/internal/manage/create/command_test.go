@@ -320,16 +320,18 @@ func TestDryRunFindsWhatThePluginWouldRefuse(t *testing.T) {
 	c := clustered(cluster.Survey{})
 	c.Runner.DryRun = true
 	for want, f := range map[string]Flags{
-		`did you mean "mtu"`:   {Options: []string{"mtuu=1400"}},
-		`did you mean "keep"`:  {LAN: true, IPAMOptions: []string{"kep=1h"}},
-		"outside the subnet":   {Subnet: "10.99.0.0/24", Gateway: "10.98.0.1"},
-		"of interface docker0": {Subnet: "172.17.0.0/24"},
+		`did you mean "mtu"`:  {Options: []string{"mtuu=1400"}},
+		`did you mean "keep"`: {LAN: true, IPAMOptions: []string{"kep=1h"}},
+		"outside the subnet":  {Subnet: "10.99.0.0/24", Gateway: "10.98.0.1"},
+		"by docker0":          {Subnet: "172.17.0.0/24"},
+		"lose its gateway":    {Subnet: "192.168.1.128/25"},
 	} {
 		expect(t, c, f, "error: this would fail", want)
 	}
 	for _, f := range []Flags{
 		{}, {LAN: true}, {LAN: true, Range: "200-220"}, {Overlay: true, Encrypted: true},
 		{Subnet: "172.17.0.0/24", IPAMOptions: []string{"tenant=red"}},
+		{Subnet: "192.168.1.64/26"},
 		{Subnet: "192.168.1.0/24", Options: []string{"bridge=br0"}},
 	} {
 		expect(t, c, f, "error: <nil>")

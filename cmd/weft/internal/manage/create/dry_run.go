@@ -2,11 +2,12 @@ package create
 
 import (
 	"cmp"
-	"fmt"
+	"net/netip"
 	"os"
 
 	"github.com/docker/go-plugins-helpers/ipam"
 
+	"github.com/weftnet/weft/driver/conflict"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/input"
@@ -40,18 +41,27 @@ func (n network) checkOptions() error {
 	return err
 }
 
-// checkBridgeSubnet rejects a new bridge in a subnet in which this host has an address.
+// checkBridgeSubnet rejects a new bridge whose subnet would cut this host off from one of its links.
 func (c Command) checkBridgeSubnet(n network) error {
 	given := input.Keyword(n.options["mode"])
 	isNewBridge := (given == "" || given == "bridge") && n.options["bridge"] == ""
 	if !isNewBridge || len(n.subnets) == 0 || n.ipam[options.Tenant] != "" {
 		return nil
 	}
+	pool := n.subnets[0]
+	subnet := record.Subnet{Pool: pool, Gateway: netip.PrefixFrom(cmp.Or(n.gateway, pool.Addr().Next()), pool.Bits())}
 	for _, link := range c.Host.Links {
-		for _, a := range link.Addrs {
-			if a.Overlaps(n.subnets[0]) && link.Name != n.options[record.OptionBridgeName] {
-				return fmt.Errorf("--subnet %s: overlaps %s of interface %s; choose another, or leave it out", n.subnets[0], a.Masked(), link.Name)
+		if link.Name == n.options[record.OptionBridgeName] {
+			continue
+		}
+		hostLink := conflict.HostLink{Name: link.Name, Kind: link.Kind, Addrs: link.Addrs}
+		for _, gateway := range c.Host.Gateways {
+			if gateway.Link == link.Name {
+				hostLink.Routers = append(hostLink.Routers, gateway.Router)
 			}
+		}
+		if err := conflict.WithHost(subnet, hostLink); err != nil {
+			return err
 		}
 	}
 	return nil
