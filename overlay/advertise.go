@@ -110,6 +110,9 @@ func (c *Cluster) restoreSaved(vni uint32) {
 		return
 	}
 	for _, k := range reports {
+		if c.c.Etcd {
+			k.Unreachable = 0 // the saved time may include an outage of etcd, which must not remove the host
+		}
 		if err := c.table.Restore(k); err != nil {
 			c.c.Log.WithError(err).Warn("rejected a saved advertisement")
 		}

@@ -193,16 +193,18 @@ func (t *Table) Peers() []Peer {
 }
 
 // Hears records the health of the transport. err is nil while the transport can tell which hosts are reachable, and
-// otherwise says why it cannot.
-func (t *Table) Hears(err error) {
+// otherwise says why it cannot. For fullAt, see [Deafness].
+func (t *Table) Hears(err error, fullAt int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	switch {
-	case err == nil:
+	if err == nil {
 		t.failure = Deafness{}
-	case t.failure.Since.IsZero():
-		t.failure = Deafness{t.Now().UTC(), err.Error()}
+		return
 	}
+	if t.failure.Since.IsZero() {
+		t.failure.Since = t.Now().UTC()
+	}
+	t.failure.Error, t.failure.FullAt = err.Error(), fullAt
 }
 
 // Deafness returns the transport failure that Hears has recorded, if any.

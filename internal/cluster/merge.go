@@ -103,7 +103,7 @@ func (t *Table) merge(k Report, heard bool) (fresh bool, err error) {
 		h.name, h.unreachable, h.guessed, h.heard = p.Name, since, k.Guessed, heard
 	}
 	h.age(since, k.Guessed)
-	if !h.unreachable.IsZero() && now.Sub(h.unreachable) >= t.Grace {
+	if t.hosts[p.Host] == nil && t.isOverdue(h) { // a known host counts until Expire removes it
 		return false, nil
 	}
 	// A stored version above the limit was accepted while the clock was wrong, and does not count as newer.

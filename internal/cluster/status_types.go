@@ -69,6 +69,8 @@ type Tunnel struct {
 type Deafness struct {
 	Since time.Time `json:"since,omitzero"` // when the transport failed; zero while it works
 	Error string    `json:"error,omitempty"`
+	// FullAt is etcd's revision while etcd refuses writes for lack of space, and otherwise 0.
+	FullAt int64 `json:"fullAt,omitempty"`
 }
 
 // Conflict describes advertisements of two hosts that contradict each other.
@@ -100,6 +102,8 @@ type Trouble struct {
 	Duplicate bool `json:"twin,omitempty"`
 	// NoUnderlay is set if this host has no underlay, and so reaches no other host.
 	NoUnderlay bool `json:"noUnderlay,omitempty"`
+	// Member is the peer's name if it has been a member, and merely does not answer.
+	Member string `json:"member,omitempty"`
 	// Seed marks a warning about a configured peer.
 	Seed bool `json:"-"`
 }

@@ -58,6 +58,13 @@ func (t *Table) restart() {
 	}
 }
 
+// CheckClock restarts this host's versions if its clock was ahead. Expire does that too.
+func (t *Table) CheckClock() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.restart()
+}
+
 // clampTimestamps replaces timestamps that other hosts would reject by the oldest possible one. They were issued while
 // the clock was wrong.
 func clampTimestamps(p Advertisement, until uint64) Advertisement {

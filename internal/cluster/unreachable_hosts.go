@@ -87,6 +87,23 @@ func (t *Table) OfUnreachable(vnis []uint32) []Report {
 	return list
 }
 
+// isOverdue reports whether a host has been unreachable for the grace time.
+func (t *Table) isOverdue(h *host) bool {
+	return !h.unreachable.IsZero() && t.Now().Sub(h.unreachable) >= t.Grace
+}
+
+// HasOverdueHost reports whether Expire would remove a host.
+func (t *Table) HasOverdueHost() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, h := range t.hosts {
+		if t.isOverdue(h) {
+			return true
+		}
+	}
+	return false
+}
+
 // Expire removes hosts that were unreachable for the grace time, and returns their names. It also removes this host's
 // network withdrawals once they are that old: all reachable hosts have them, and Merge supersedes an older
 // advertisement that comes back later.
@@ -101,7 +118,7 @@ func (t *Table) Expire() (names []string) {
 	}
 	maps.DeleteFunc(t.removedHosts, func(_ string, at time.Time) bool { return t.Now().Sub(at) >= t.Grace })
 	for id, h := range t.hosts {
-		if h.unreachable.IsZero() || t.Now().Sub(h.unreachable) < t.Grace {
+		if !t.isOverdue(h) {
 			continue
 		}
 		t.touchAll(h)

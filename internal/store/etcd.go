@@ -175,7 +175,7 @@ func (e *Etcd) Put(ctx context.Context, r Record) (Record, error) {
 		case gerr != nil && !errors.Is(gerr, ErrNotFound):
 			err = fmt.Errorf("%w: %w", ErrUncertain, err)
 		}
-		err = fmt.Errorf("%w; compact and defragment it, then run etcdctl alarm disarm", err)
+		err = fmt.Errorf("%w; `weft doctor` shows how to free space", err)
 	}
 	if err != nil {
 		return Record{}, fmt.Errorf("put record %s: %w", r.Key, err)

@@ -639,3 +639,29 @@ func TestEtcdCloseLeavesNoGoroutines(t *testing.T) {
 	}
 	waittest.Until(t, "goroutines end", func() bool { return runtime.NumGoroutine() <= before })
 }
+
+// The check needs only the rights to weft's keys, and does not fill etcd.
+func TestCheckWritableReportsNoSpaceAndAddsNoRevision(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, etcdtest.Config{Quota: 4 << 20})
+	c.Fill()
+	full, err := c.Client().Get(t.Context(), "none")
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = openEtcd(t, slowMachineConfig(c)).CheckWritable(t.Context(), "a")
+	if got, ok := errors.AsType[*store.NoSpaceError](err); !ok || got.Revision != full.Header.Revision {
+		t.Errorf("etcd is full at revision %d: %#v", full.Header.Revision, err)
+	}
+	c.Free()
+	c.Protect("weft", "password", "/weft/")
+	config := slowMachineConfig(c)
+	config.User, config.Password = "weft", "password"
+	e := openEtcd(t, config)
+	if err := e.CheckWritable(t.Context(), "a"); err != nil {
+		t.Errorf("etcd has space again: %v", err)
+	}
+	if next, err := e.Put(t.Context(), store.Record{Key: "a"}); err != nil || next.Rev != uint64(full.Header.Revision)+1 {
+		t.Errorf("revision %d follows %d, error %v", next.Rev, full.Header.Revision, err)
+	}
+}

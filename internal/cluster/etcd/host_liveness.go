@@ -54,9 +54,11 @@ func (e *Etcd) isAlive(id string) bool {
 	return ok
 }
 
-// unreachableFor returns how long a host has been unreachable; mu is held.
+// unreachableFor returns how long a host has been unreachable. The time counts only once the store has a record of it,
+// because a store that refuses that record also refuses the host's lease; mu is held.
 func (e *Etcd) unreachableFor(id string) time.Duration {
-	if t, ok := e.since[id]; ok {
+	_, recorded := e.stored[unreachableKeys+id]
+	if t, ok := e.since[id]; ok && recorded {
 		return e.Table.Now().Sub(t)
 	}
 	return 0

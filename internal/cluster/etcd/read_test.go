@@ -53,6 +53,13 @@ func (s *fakeStore) Delete(_ context.Context, key string) error {
 	return nil
 }
 
+func (s *fakeStore) CheckWritable(context.Context, string) error {
+	if s.full {
+		return &store.NoSpaceError{Revision: int64(s.rev)}
+	}
+	return nil
+}
+
 // putAdvertisement writes another host's advertisement to the store.
 func (s *fakeStore) putAdvertisement(t *testing.T, p cluster.Advertisement) store.Event {
 	t.Helper()

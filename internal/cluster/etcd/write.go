@@ -109,7 +109,7 @@ func (e *Etcd) pending() (puts []store.Record, deletes []string) {
 	for id, t := range e.since {
 		// Wait a second before recording a host as unreachable: when a host starts, its advertisements may arrive
 		// before its liveness record.
-		if _, ok := e.stored[unreachableKeys+id]; !ok && e.advertises(id) && e.unreachableFor(id) > time.Second {
+		if _, ok := e.stored[unreachableKeys+id]; !ok && e.advertises(id) && e.Table.Now().Sub(t) > time.Second {
 			want(unreachableKeys+id, []byte(t.UTC().Format(time.RFC3339)))
 		}
 	}

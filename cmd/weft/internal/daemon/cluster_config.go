@@ -83,6 +83,7 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 		c.Names = newNameLookup()
 	}
 	if p.shared != nil {
+		c.Etcd = true
 		c.Ready = func(overlay.JoinConfig) bool { return true }
 		c.Authentic = func(overlay.JoinConfig) error {
 			if !strings.HasPrefix(s.store.Endpoints, "etcds://") || s.store.Cert+s.store.Password == "" {
