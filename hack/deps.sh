@@ -24,7 +24,7 @@ need=(busybox-static ca-certificates conntrack curl dnsmasq-base docker-registry
 command -v dockerd >/dev/null || need+=(docker.io) # any engine will do
 if [ "$tier" != test ]; then
 	need+=(avahi-daemon bird2 chromium cpio debootstrap docker-compose docker.io firewalld fonts-dejavu-core gcc
-		frr ipvsadm isc-dhcp-relay isc-dhcp-server libc6-dev minisign prometheus
+		etcd-client frr ipvsadm isc-dhcp-relay isc-dhcp-server libc6-dev minisign prometheus
 		miniupnpc openvswitch-switch qemu-system-x86 rootlesskit rpm runit-helper slirp4netns systemd tinc ufw
 		e2fsprogs ipset radvd socat uidmap wireguard-go wireguard-tools xz-utils)
 fi

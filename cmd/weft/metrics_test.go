@@ -41,7 +41,7 @@ func awaitMetrics(t *testing.T, ns *netnstest.NS, text string) (metrics string) 
 }
 
 // TestPrometheusScrapesPluginAndFiresAlert has a real Prometheus scrape a real plugin with the configuration in contrib. The
-// parent of a network is deleted, and the alert for that has to fire.
+// parent of a network is deleted and calls fail, and the alerts for that have to fire.
 func TestPrometheusScrapesPluginAndFiresAlert(t *testing.T) {
 	t.Parallel()
 	promtool := netnstest.Program(t, "promtool")
@@ -56,6 +56,10 @@ func TestPrometheusScrapesPluginAndFiresAlert(t *testing.T) {
 	if status, _ := p.Call(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"none"}`); status == 200 {
 		t.Error("an endpoint without a network")
 	}
+	for range 6 { // These calls fail before the first scrape.
+		p.Call(t, "NetworkDriver.Join", `{"NetworkID":"none"}`)
+	}
+	awaitMetrics(t, ns, `weft_call_duration_seconds_count{call="NetworkDriver.Join",result="failed"} 6`)
 	dir := prometheus(t, ns)
 	get := func(url string) string {
 		t.Helper()
@@ -90,15 +94,17 @@ func TestPrometheusScrapesPluginAndFiresAlert(t *testing.T) {
 	}
 
 	ns.Exec("ip", "link", "del", "lan0")
-	waittest.For(t, "the alert fires", func() error {
-		const fires = `ALERTS{alertname="WeftContainersCut",code="network-cut",alertstate="firing"}`
-		alerts, err := httpGet(ns, "http://127.0.0.1:9090/api/v1/query?query="+url.QueryEscape(fires))
-		if err != nil || !strings.Contains(alerts, "WeftContainersCut") {
-			said, _ := os.ReadFile(filepath.Join(dir, "log"))
-			return errors.Join(err, fmt.Errorf("alerts: %s\n%s", alerts, said))
-		}
-		return nil
-	})
+	for name, label := range map[string]string{"WeftContainersCut": `code="network-cut"`, "WeftCallsFail": `call="NetworkDriver.Join"`} {
+		waittest.For(t, name+" fires", func() error {
+			fires := fmt.Sprintf(`ALERTS{alertname=%q,%s,alertstate="firing"}`, name, label)
+			alerts, err := httpGet(ns, "http://127.0.0.1:9090/api/v1/query?query="+url.QueryEscape(fires))
+			if err != nil || !strings.Contains(alerts, name) {
+				said, _ := os.ReadFile(filepath.Join(dir, "log"))
+				return errors.Join(err, fmt.Errorf("alerts: %s\n%s", alerts, said))
+			}
+			return nil
+		})
+	}
 	for _, expr := range dashboard(t) {
 		if got := get("http://127.0.0.1:9090/api/v1/query?query=" + url.QueryEscape(expr)); !strings.Contains(got, `"status":"success"`) {
 			t.Errorf("%s: %s", expr, got)

@@ -8,10 +8,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "weft on {{ $labels.instance }} does not answer"
-          description: "Running containers keep their traffic. No container with a weft network starts. See `docker plugin ls`."
+          description: "If the host runs, so do its containers, but none with a weft network starts. See `docker plugin ls`."
+
+      # One alert for each lost host, however many others miss it, and none for a host that WeftAway covers.
+      - alert: WeftHostUnreachable
+        expr: |
+          count by (peer, id) (weft_peer_unreachable)
+          unless on (id) (last_over_time(weft_info[1d]) and on (instance) up{job="weft"} == 0)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "host {{ $labels.peer }} is unreachable for {{ $value }} of the others"
+          description: "Its containers may be out of reach. `weft doctor` on another host says why."
 
       - alert: WeftContainersCut
-        expr: weft_findings{cuts="true"} > 0
+        expr: weft_findings{cuts="true", code!="host-unreachable"} > 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -34,9 +45,20 @@ groups:
           summary: "weft on {{ $labels.instance }} needs attention: {{ $labels.code }}"
           description: "`weft status` shows what to do before something fails."
 
+      # increase() misses the failures with which a series begins. So the whole count is recent too if the process is
+      # younger than 15 minutes, or if a scrape in that time lacked the series.
       - alert: WeftCallsFail
         expr: |
-          sum by (instance, call) (increase(weft_call_duration_seconds_count{result="failed"}[15m])) > 3
+          sum by (instance, call) (
+            increase(weft_call_duration_seconds_count{result="failed"}[15m]) > 3
+            or
+            weft_call_duration_seconds_count{result="failed"} > 3
+              and ignoring (call, result) time() - process_start_time_seconds < 15 * 60
+            or
+            weft_call_duration_seconds_count{result="failed"} > 3
+              and count_over_time(weft_call_duration_seconds_count{result="failed"}[15m])
+                < ignoring (call, result) group_left count_over_time(process_start_time_seconds[15m])
+          )
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.call }} keeps failing on {{ $labels.instance }}"

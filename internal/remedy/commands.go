@@ -21,7 +21,7 @@ var WeftCommands = []string{
 // words of a sentence, such as weft and ufw, are followed by their subcommands.
 var commandStarts = []string{
 	`(?:weft-plugin/)?weft (?:` + strings.Join(WeftCommands, "|") + `)\b`,
-	`(?:sudo|docker|docker-compose|systemctl|timedatectl|modprobe|ethtool|tailscale) [a-z-]`,
+	`(?:sudo|docker|docker-compose|systemctl|timedatectl|modprobe|ethtool|tailscale|etcdctl) [a-z-]`,
 	`(?:cd|cp|mv|rm|mkdir|printf|sed|nsenter) ['/-]`,
 	`ssh \S+@`,
 	`(?:networkctl reload|ovs-vsctl (?:show|-)|bridge fdb show)`,

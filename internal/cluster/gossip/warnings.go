@@ -47,7 +47,7 @@ func (g *Gossip) warnLocked(of cluster.Trouble) {
 		t = &warning{Trouble: of}
 		g.warnings[of.Peer] = t
 	}
-	t.ID, t.Seed, t.last = of.ID, of.Seed, now
+	t.ID, t.Member, t.Seed, t.last = of.ID, of.Member, of.Seed, now
 }
 
 // missing records which configured peers are not members, and why.
@@ -69,7 +69,7 @@ func (g *Gossip) missing() {
 			continue
 		}
 		s.foreign = netip.AddrPort{}
-		id := ""
+		id, member := "", ""
 		reason, remedy := "its name cannot be looked up", "correct the name in PEERS, or this host's DNS"
 		if s.failed != "" {
 			reason += ": " + s.failed
@@ -85,8 +85,9 @@ func (g *Gossip) missing() {
 			reason = fmt.Sprintf("it does not answer at %s, tcp and udp", a)
 			remedy = "start weft there, and open the port on both hosts; if it will not return: weft cluster forget " + s.host
 			id = cmp.Or(id, g.at(a))
+			member = g.former[id].Name
 			if g.hasOtherPassword(a.Addr().String()) {
-				reason, remedy = otherPassword, samePassword
+				reason, remedy, member = otherPassword, samePassword, ""
 				break
 			}
 		}
@@ -94,7 +95,7 @@ func (g *Gossip) missing() {
 			delete(g.warnings, text)
 			continue
 		}
-		g.warnLocked(cluster.Trouble{Peer: text, ID: id, Reason: reason, Remedy: remedy, Seed: true})
+		g.warnLocked(cluster.Trouble{Peer: text, ID: id, Member: member, Reason: reason, Remedy: remedy, Seed: true})
 	}
 }
 

@@ -11,6 +11,7 @@ const (
 	HostRefused        Code = "host-refused"
 	HostIDDuplicate    Code = "host-id-duplicate"
 	EtcdUnavailable    Code = "etcd-unavailable"
+	EtcdFull           Code = "etcd-full"
 	ClusterConflict    Code = "cluster-conflict"
 	HostIndirect       Code = "host-indirect"
 	HostRelayed        Code = "host-relayed"
@@ -86,6 +87,13 @@ var clusterKinds = map[Code]Kind{
 		Severity: Error, Title: "this host cannot tell which other hosts are reachable",
 		Follows: "existing traffic continues; changes on other hosts are not seen",
 		Do:      "check that etcd is running and reachable",
+	},
+	EtcdFull: {
+		Severity: Error, Title: "etcd is full, and refuses writes",
+		Follows: "existing traffic continues; hosts do not learn of new containers, and spaces in etcd assign no addresses",
+		Do: "on a server of etcd, with your options for etcdctl, delete the old revisions, also those of other programs: " +
+			"`etcdctl compact REVISION --physical --command-timeout=10m`, `etcdctl defrag --cluster --command-timeout=10m`, " +
+			"`etcdctl alarm disarm`; then give etcd the option --auto-compaction-retention=1h",
 	},
 	ClusterConflict: {
 		Severity: Warning, Title: "hosts disagree about a network", Cuts: true,

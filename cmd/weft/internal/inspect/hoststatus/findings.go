@@ -7,14 +7,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/driver/status"
-	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/ipam/report"
-	"github.com/weftnet/weft/overlay"
 )
 
 // Findings returns all problems in the status, the most severe first.
@@ -249,50 +246,4 @@ func poolFindings(p report.Pool) (list []health.Finding) {
 		}
 	}
 	return list
-}
-
-func clusterFindings(c overlay.Status) (list []health.Finding) {
-	if c.Deaf.Error != "" {
-		list = append(list, health.EtcdUnavailable.Of("", "%s", c.Deaf.Error))
-	}
-	if !c.Alone.IsZero() {
-		list = append(list, health.HostAlone.Of("", "since %s", c.Alone.Format(time.RFC3339)))
-	}
-	for _, p := range c.Peers {
-		if !p.Unreachable.IsZero() {
-			list = append(list, unreachableFinding(c, p))
-		} else if !p.Indirect.IsZero() {
-			list = append(list, health.HostIndirect.Of("host "+p.Name, "since %s", p.Indirect.UTC().Format(time.RFC3339)).About(p.ID))
-		}
-	}
-	for _, p := range c.Peers {
-		if r := p.Relay; r != nil && p.Unreachable.IsZero() {
-			list = append(list, health.HostRelayed.Of("host "+p.Name, "relayed by %s, as %s", cmp.Or(r.By, "nobody"), r.Reason).About(p.ID))
-		}
-	}
-	for _, t := range c.Troubles {
-		code := health.HostRefused
-		if t.Duplicate {
-			code = health.HostIDDuplicate
-		}
-		list = append(list, withRemedy(code.Of(t.Peer, "%s", t.Reason), t.Remedy).About(t.ID))
-	}
-	for _, d := range c.Disputes {
-		f := withRemedy(health.ClusterConflict.Of("", "%s", d.Reason), d.Remedy).About(d.ID)
-		f.VNI = d.VNI
-		list = append(list, f)
-	}
-	return list
-}
-
-// unreachableFinding returns the finding about an unreachable peer.
-func unreachableFinding(c overlay.Status, p cluster.Peer) health.Finding {
-	f := health.HostUnreachable.Of("host "+p.Name, "since %s", p.Unreachable.UTC().Format(time.RFC3339)).About(p.ID)
-	if !c.Alone.IsZero() {
-		return f.Doing("this host has no token or PEERS any more; return with a token of another host: weft cluster join TOKEN")
-	}
-	if t, missing := cluster.MissingUnderlay(c.Troubles); missing {
-		return withRemedy(f, t.Remedy)
-	}
-	return f
 }

@@ -55,6 +55,7 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 		health.HostAlone:       func(h *Host) { h.Cluster.Alone = at },
 		health.HostRefused:     func(h *Host) { h.Cluster.Troubles = []cluster.Trouble{{Peer: "b", Reason: "another password"}} },
 		health.HostIDDuplicate: func(h *Host) { h.Cluster.Troubles = []cluster.Trouble{{Peer: "b", Duplicate: true}} },
+		health.EtcdFull:        func(h *Host) { h.Cluster.Deaf = cluster.Deafness{Since: at, Error: "NOSPACE", FullAt: 7} },
 		health.EtcdUnavailable: func(h *Host) { h.Cluster.Deaf = cluster.Deafness{Since: at, Error: "etcd is away"} },
 		health.ClusterConflict: func(h *Host) { h.Cluster.Disputes = []cluster.Conflict{{Reason: "10.0.0.2 twice"}} },
 	} {

@@ -24,14 +24,14 @@ func (d Host) peers(overview bool) [][]string {
 		if !p.Indirect.IsZero() {
 			state = "reachable only through others or TCP for " + d.ago(p.Indirect)
 		}
-		if deaf := d.Cluster.Deaf.Since; !deaf.IsZero() {
-			state = "unknown for " + d.ago(deaf)
-		}
 		if !p.Unreachable.IsZero() {
 			state = "unreachable for " + d.ago(p.Unreachable)
 		}
 		if p.Unheard {
 			state = "unreachable, reported by peers " + d.ago(p.Unreachable) + " ago"
+		}
+		if deaf := d.Cluster.Deaf.Since; !deaf.IsZero() {
+			state = "unknown for " + d.ago(deaf)
 		}
 		if p.VTEP.IsValid() {
 			address = p.VTEP.String()
@@ -56,16 +56,16 @@ func (d Host) peers(overview bool) [][]string {
 		}
 		rows = append(rows, row)
 	}
-	if why := d.Cluster.Deaf.Error; why != "" {
-		rows = append(rows, []string{"! other hosts are unreachable: " + why})
+	if outage := d.Cluster.Deaf; outage.Error != "" {
+		rows = append(rows, []string{warning("for "+d.ago(outage.Since), outage.Error, etcdFinding(outage).Do)})
 	}
 	if !d.Cluster.Alone.IsZero() {
 		k := health.HostAlone.Of("", "")
 		rows = append(rows, []string{warning("for "+d.ago(d.Cluster.Alone), k.Title, k.Do)})
 	}
-	for _, p := range d.Cluster.Peers {
+	for _, p := range UnreachableHosts(d.Cluster) {
 		told := slices.ContainsFunc(d.Cluster.Troubles, func(t cluster.Trouble) bool { return t.ID != "" && t.ID == p.ID })
-		if !p.Unreachable.IsZero() && !told {
+		if !told {
 			k := unreachableFinding(d.Cluster, p)
 			rows = append(rows, []string{warning(cmp.Or(p.Name, p.ID)+", for "+d.ago(p.Unreachable), "it is unreachable", k.Do)})
 		}

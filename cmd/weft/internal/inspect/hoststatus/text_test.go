@@ -272,7 +272,7 @@ th?[2J?ree?x  -          unreachable, reported by peers 3m ago                  
 		t.Fatal(err)
 	}
 	for _, line := range []string{
-		"192.0.2.1  unknown for 3m", "unreachable for 3m", "! other hosts are unreachable: etcd does not answer",
+		"192.0.2.1  unknown for 3m", "etcd does not answer", "check that etcd is running",
 		"answered 10, MTU 1428", "direct; handshake 3m ago", "no path, as nothing comes from 192.0.2.9:7957; handshake 3m ago",
 		"relayed by one for 3m, as nothing comes from 192.0.2.2:7957; handshake 3m ago",
 	} {

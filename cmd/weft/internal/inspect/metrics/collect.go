@@ -29,7 +29,7 @@ const (
 func write(enc *encoder, l *hoststatus.Snapshot) {
 	h := l.Host
 	enc.metric("weft_info", gauge, "Always 1; the labels say which weft this is.")
-	enc.add(1, "version", h.Version, "commit", h.Commit, "instance_name", h.Instance)
+	enc.add(1, "version", h.Version, "commit", h.Commit, "instance_name", h.Instance, "id", terminal.Short(h.HostID))
 	serving := 0.0
 	if h.Phase == hoststatus.Serving {
 		serving = 1
@@ -207,6 +207,10 @@ func peers(enc *encoder, c overlay.Status) {
 		states[stateOf(p, c.Deaf)]++
 	}
 	byLabel(enc, "weft_peers", "Other hosts of the cluster by their state.", "state", states)
+	enc.metric("weft_peer_unreachable", gauge, "Always 1, for each host of the cluster that does not answer.")
+	for _, p := range hoststatus.UnreachableHosts(c) {
+		enc.add(1, "peer", p.Name, "id", terminal.Short(p.ID))
+	}
 	enc.single("weft_conflicts", gauge, "Conflicts between hosts of the cluster.", float64(len(c.Conflicts)))
 	enc.metric("weft_tunnel_heartbeats_total", counter, "Heartbeats through the tunnels to and from each host; answered: it says that ours arrive.")
 	for _, p := range c.Peers {
@@ -224,10 +228,10 @@ func peers(enc *encoder, c overlay.Status) {
 
 func stateOf(p cluster.Peer, deaf cluster.Deafness) string {
 	switch {
-	case !p.Unreachable.IsZero():
-		return "unreachable"
 	case !deaf.Since.IsZero():
 		return "unknown"
+	case !p.Unreachable.IsZero():
+		return "unreachable"
 	case !p.Indirect.IsZero():
 		return "indirect"
 	}

@@ -337,7 +337,7 @@ func (p *pictureBuilder) report(a cluster.Advertisement) {
 
 // states maps finding codes to states. All other codes mean Drifted.
 var states = map[health.Code]State{
-	health.HostUnreachable: Unreachable, health.EtcdUnavailable: Unreachable,
+	health.HostUnreachable: Unreachable, health.EtcdUnavailable: Unreachable, health.EtcdFull: Unreachable,
 	health.HostRefused: Conflict, health.HostIDDuplicate: Conflict, health.ClusterConflict: Conflict,
 }
 
