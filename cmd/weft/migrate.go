@@ -115,8 +115,8 @@ the network further options.`,
 				return err
 			}
 		}
-		if plan.Opens() && !runner.DryRun {
-			if err := p.confirmOpening(c.Context(), *yes); err != nil {
+		if plan.NeedsConsent() && !runner.DryRun {
+			if err := p.confirmPathChanges(c.Context(), *yes); err != nil {
 				return err
 			}
 		}
@@ -178,15 +178,16 @@ func (p program) allEndpoints(ctx context.Context) ([]status.Endpoint, error) {
 	return plugins.Endpoints, err
 }
 
-// confirmOpening returns nil if the user agrees at a terminal. --yes does not stand for that answer.
-func (p program) confirmOpening(ctx context.Context, yes bool) error {
+// confirmPathChanges returns nil if the user agrees at a terminal. --yes does not stand for that answer.
+func (p program) confirmPathChanges(ctx context.Context, yes bool) error {
+	const advice = `see to the lines with "Opens:", "Closes:" or "Unchecked:"`
 	if yes || !isTerminal(p.in) {
-		return errors.New(`the move would open what is closed now, so nothing was changed; see to the lines with "Opens:", or agree at a terminal, without --yes`)
+		return errors.New("the move may change who reaches whom, so nothing was changed; " + advice + ", or agree at a terminal, without --yes")
 	}
-	if p.confirm(ctx, "Open what is listed above?") {
+	if p.confirm(ctx, "Change the paths as listed above?") {
 		return nil
 	}
-	return errors.New(`nothing was changed; see to the lines with "Opens:", and repeat this command`)
+	return errors.New("nothing was changed; " + advice + ", and repeat this command")
 }
 
 // printMigration ignores errors, because a lost terminal does not undo a migration.

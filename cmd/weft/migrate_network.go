@@ -107,8 +107,8 @@ func (p program) moveNetwork(ctx context.Context, r moveRequest, o migrate.Optio
 			return nil, err
 		}
 	}
-	if plan.Opens() && !runner.DryRun {
-		if err := p.confirmOpening(ctx, r.yes); err != nil {
+	if plan.NeedsConsent() && !runner.DryRun {
+		if err := p.confirmPathChanges(ctx, r.yes); err != nil {
 			return nil, err
 		}
 	}

@@ -48,7 +48,7 @@ func checkRuleEffects(f Facts) (list []health.Finding) {
 		if e.Opens && !e.MayBeIntended {
 			code = health.RuleBypassed
 		}
-		x := code.Of("rule `"+e.Rule+"`", "it %s", e.Explain(clipList(e.names))).About(e.network.ID)
+		x := code.Of("rule `"+e.Rule+"`", "%s, because it %s", e.Effect(clipList(e.names), "can"), e.Reason()).About(e.network.ID)
 		option, address, _ := strings.Cut(e.Option, "=")
 		flag := netchange.Option(option, address)
 		switch {

@@ -94,3 +94,14 @@ func (d *DockerRules) Owns(table, line string) bool {
 	namesOtherInterface := func(o iptrule.Option) bool { return (o.Flag == "-i" || o.Flag == "-o") && !d.HasBridge(o.Value()) }
 	return !slices.ContainsFunc(iptrule.Parse(line), namesOtherInterface)
 }
+
+// Copies finds the copies of Docker's rules in one listing. Docker writes and deletes each rule once, so a copy stays.
+type Copies map[[2]string]bool
+
+// IsCopy reports whether it was asked about the same line of a table before.
+func (seen Copies) IsCopy(table, line string) bool {
+	key := [2]string{table, line}
+	isCopy := seen[key]
+	seen[key] = true
+	return isCopy
+}

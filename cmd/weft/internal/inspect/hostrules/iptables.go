@@ -14,12 +14,12 @@ var permittingTargets = []string{"ACCEPT", "RETURN", "LOG", "NFLOG", "MASQUERADE
 func ParseIptables(program, text string) (list []Rule) {
 	var dockers DockerRules
 	dockers.Learn(text)
-	table := "filter"
+	table, written := "filter", Copies{}
 	for line := range strings.SplitSeq(text, "\n") {
 		if name, found := strings.CutPrefix(line, "*"); found {
 			table = name
 		}
-		if strings.HasPrefix(line, "-A ") && !dockers.Owns(table, line) {
+		if strings.HasPrefix(line, "-A ") && (!dockers.Owns(table, line) || written.IsCopy(table, line)) {
 			place := strings.TrimSuffix(program+" -t "+table, " -t filter")
 			list = append(list, iptablesRule(place, line))
 		}

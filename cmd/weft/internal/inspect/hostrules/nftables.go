@@ -6,9 +6,12 @@ import (
 	"strings"
 )
 
+// DockersTable is the name of the tables of Docker's nftables backend.
+const DockersTable = "docker-bridges"
+
 var (
-	// driversTable matches the nftables tables of Docker and weft.
-	driversTable = regexp.MustCompile(` (docker-bridges|weft([_.].*)?)$`)
+	// weftsTable matches the nftables tables of any instance.
+	weftsTable = regexp.MustCompile(` weft([_.].*)?$`)
 	// iptablesTable matches the nftables tables that iptables uses.
 	iptablesTable = regexp.MustCompile(`^ip6? (filter|nat|mangle|raw|security)$`)
 	quotedComment = regexp.MustCompile(` comment "(\\.|[^"])*"`)

@@ -18,6 +18,7 @@ type Listings struct {
 	Nftables []NftablesListing // all tables, in the order of their creation
 	IPSets   string            // the output of ipset save, if a rule uses a set
 	Routing  map[string]string // the output of ip rule show, by the flags -4 and -6
+	Routes   map[string]string // the output of ip route show table all, by the same flags
 	Links    []Link
 }
 
@@ -31,8 +32,11 @@ type IptablesListing struct {
 // NftablesListing is the output of nft --handle list table.
 type NftablesListing struct {
 	Table string // its family and name
-	Text  string // empty for a table of Docker's or weft's
+	Text  string // empty for a table of weft's
 }
+
+// IsDockers reports whether the table is that of Docker's nftables backend.
+func (l NftablesListing) IsDockers() bool { return strings.HasSuffix(l.Table, " "+DockersTable) }
 
 // Read reads the rules as the administrator's tools print them, so that a message can quote them. Without root, it
 // gets only the routing rules.
@@ -50,10 +54,11 @@ func Read(ctx context.Context, superuser bool) (rs Rules) {
 }
 
 func (rs *Rules) readRoutingRules(ctx context.Context) {
-	rs.Routing = map[string]string{}
+	rs.Routing, rs.Routes = map[string]string{}, map[string]string{}
 	for _, family := range []string{"-4", "-6"} {
 		if family == "-4" || kernelHasIPv6() {
 			rs.Routing[family] = rs.requiredOutput(ctx, "ip", family, "-details", "rule", "show")
+			rs.Routes[family] = rs.output(ctx, "ip", family, "route", "show", "table", "all")
 			rs.List = append(rs.List, ParseRoutingRules(family, rs.Routing[family])...)
 		}
 	}
@@ -122,14 +127,22 @@ func (rs *Rules) readIPSets(ctx context.Context) {
 var handleComment = regexp.MustCompile(`(?m) # handle \d+$`)
 
 func (rs *Rules) readNftables(ctx context.Context, savedByIptables string) {
+	if _, found := findSystemProgram("nft"); !found {
+		rs.Hidden = "the program nft is not installed"
+	}
+	if strings.Contains(savedByIptables, "' is incompatible") {
+		rs.Hidden = "iptables cannot list a table that nft has written"
+	}
 	for line := range strings.Lines(rs.output(ctx, "nft", "list", "tables")) {
 		listing := NftablesListing{Table: strings.TrimSpace(strings.TrimPrefix(line, "table "))}
-		if !driversTable.MatchString(listing.Table) {
+		if !weftsTable.MatchString(listing.Table) {
 			listing.Text = rs.output(ctx, "nft", append([]string{"--stateless", "--handle", "list", "table"}, strings.Fields(listing.Table)...)...)
 		}
 		listing.Text = onOneLine(nftablesText, listing.Text)
 		rs.Nftables = append(rs.Nftables, listing)
-		rs.List = append(rs.List, ParseNftables(listing.Table, handleComment.ReplaceAllString(listing.Text, ""), savedByIptables)...)
+		if !listing.IsDockers() {
+			rs.List = append(rs.List, ParseNftables(listing.Table, handleComment.ReplaceAllString(listing.Text, ""), savedByIptables)...)
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ type Rules struct {
 	Listings
 	List   []Rule // all except Docker's and weft's own
 	Unread string // why rules may be missing, or ""
+	Hidden string // why the host's programs may not show all rules, or ""
 }
 
 // Rule is a rule of iptables, nftables or ip rule, or a line with elements of an nftables set.
@@ -20,8 +21,6 @@ type Rule struct {
 	Text    string
 	shape   []string // the words without the values of the matches
 	Matches []Match
-	// SkippedByPorts is set for a routing rule that does not apply to the connections of ports that weft publishes.
-	SkippedByPorts bool
 
 	ipsets  []ipsetReference
 	drops   bool // whether it is known to block the packets that it matches

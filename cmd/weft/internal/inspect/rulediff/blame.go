@@ -16,20 +16,26 @@ const (
 	inDockersChain               // weft's packets skip its chain, or do not depend on it.
 	lateForNAT                   // weft's NAT comes first.
 	exemptsFromDNAT              // It keeps Docker from translating a published port.
+	filtersProxy                 // It is in INPUT or OUTPUT, which only docker-proxy passes.
+	belowExemptions              // It is a routing rule that weft's replies skip.
+	namesBridge                  // It matches the name of Docker's bridge only.
 	belowHook                    // It is in FORWARD, after weft's packets are accepted.
 	writtenForWeft               // It names weft's bit or bridges.
 	onlyWithWeft                 // Docker's packets do not get to it.
 	unpublishedPort              // It forwards to a container's port that Docker keeps closed.
 	otherCause
 	chainPolicy
+	noRule // The paths differ without any rule of the administrator's too.
 )
 
-// finding is a sample with different outcomes, and the rule that is the reason.
+// finding is a sample with different outcomes, and the rule that is the reason, if there is one.
 type finding struct {
 	suspect
 	sample       sample
 	aspect       aspect
 	docker, weft outcome
+	peers        string
+	ports        []Port // the published ports at which these peers have the same difference
 }
 
 func (x finding) opens() bool { return x.aspect.opens(x.docker, x.weft) }
@@ -40,53 +46,65 @@ type suspect struct {
 	cause cause
 }
 
-// judge adds a finding if the outcomes of a sample differ because of the administrator's rules.
+// judge adds a finding if the outcomes of a sample differ. Where stand-ins have the place of Docker's rules, only a rule
+// of the administrator's can cause a true difference.
 func (c *comparison) judge(s sample, t traces) {
 	for a := range aspects {
-		if !a.differs(t.docker.outcome, t.weft.outcome) {
+		if !a.differs(t.docker.outcome, t.weft.outcome) || isHarmless(t) {
 			continue
 		}
-		x := finding{sample: s, aspect: a, docker: t.docker.outcome, weft: t.weft.outcome}
-		var found bool
-		if x.suspect, found = c.blame(s, a); found {
+		x := finding{suspect: c.blame(s, a), sample: s, aspect: a, docker: t.docker.outcome, weft: t.weft.outcome, peers: c.peersOf(s)}
+		if x.rule != nil || c.network.runs() {
 			c.addFinding(x)
 			return
 		}
 	}
 }
 
+// addFinding keeps the first finding of each kind, with the ports of the others.
 func (c *comparison) addFinding(x finding) {
-	known := func(o finding) bool { return o.rule == x.rule && o.opens() == x.opens() }
-	if !slices.ContainsFunc(c.findings, known) {
+	i := slices.IndexFunc(c.findings, func(o finding) bool {
+		samePaths := x.rule != nil || o.sample.outgoing == x.sample.outgoing
+		return o.rule == x.rule && samePaths && o.opens() == x.opens() && o.weft.blocked == x.weft.blocked
+	})
+	if i < 0 {
+		i = len(c.findings)
 		c.findings = append(c.findings, x)
+	}
+	first := &c.findings[i]
+	if !x.sample.server.IsValid() || !first.sample.server.IsValid() || x.peers != first.peers || x.aspect != first.aspect {
+		return
+	}
+	if group := c.groups[x.sample.group]; !slices.Contains(first.ports, group[0]) {
+		first.ports = append(first.ports, group...)
 	}
 }
 
 // blame returns the rule without which a difference ends. It finds none if the drivers differ without any rule.
-func (c *comparison) blame(s sample, a aspect) (culprit suspect, found bool) {
+func (c *comparison) blame(s sample, a aspect) suspect {
 	differsWithout := func(ignores func(*rule) bool) bool {
 		t := c.followBoth(s, walk{ignores: ignores})
 		return a.differs(t.docker.outcome, t.weft.outcome)
 	}
 	if differsWithout(func(r *rule) bool { return r.owner == administrator }) {
-		return culprit, false
+		return suspect{cause: noRule}
 	}
 	suspects := c.suspects(s)
 	for _, x := range suspects {
 		if !differsWithout(func(r *rule) bool { return r == x.rule }) {
-			return x, true
+			return x
 		}
 	}
 	// Several rules each suffice. Of those in filters that accept, only one for weft makes a difference by itself.
 	for _, x := range suspects {
 		if x.rule.verdict != accept || x.base.nat || x.cause == writtenForWeft {
-			return x, true
+			return x
 		}
 	}
 	if len(suspects) > 0 {
-		return suspects[0], true
+		return suspects[0]
 	}
-	return culprit, false
+	return suspect{cause: noRule}
 }
 
 // suspects returns the administrator's rules that do not treat a sample alike with both drivers, the likeliest first.
@@ -105,20 +123,24 @@ func (c *comparison) suspects(s sample) (list []suspect) {
 			}
 		}
 	}
-	add(t.docker.visits, func(v *visit) (cause, bool) { return causeWithDocker(v, withWeft, t) })
+	add(t.docker.visits, func(v *visit) (cause, bool) { return c.causeWithDocker(v, withWeft, t) })
 	add(t.weft.visits, func(v *visit) (cause, bool) { return causeWithWeft(v, withDocker, t) })
 	slices.SortStableFunc(list, func(a, b suspect) int { return int(a.cause - b.cause) })
 	return list
 }
 
 // causeWithDocker says why a visit with Docker's driver may explain a difference.
-func causeWithDocker(v *visit, withWeft map[meeting]bool, t traces) (why cause, suspicious bool) {
+func (c *comparison) causeWithDocker(v *visit, withWeft map[meeting]bool, t traces) (why cause, suspicious bool) {
 	matchesWithWeft, metWithWeft := withWeft[v.meeting()]
 	r := v.rule
 	leavesChain := r.verdict == accept || r.verdict == back
 	switch {
 	case !v.matched:
 		return why, false
+	case (v.base.hook == localIn || v.base.hook == localOut) && !metWithWeft:
+		return filtersProxy, r.verdict == drop
+	case v.base.hook == routing && !metWithWeft && !t.weft.endsBefore(v):
+		return belowExemptions, true
 	case r.isPolicy():
 		return chainPolicy, !metWithWeft
 	case v.base.nat && v.base.hook == prerouting && leavesChain:
@@ -127,6 +149,8 @@ func causeWithDocker(v *visit, withWeft map[meeting]bool, t traces) (why cause, 
 		return inDockersChain, true
 	case r.verdict == dnat && matchesWithWeft:
 		return unpublishedPort, true
+	case metWithWeft && slices.ContainsFunc(r.conditions, c.selectsDockersBridge):
+		return namesBridge, !matchesWithWeft
 	case metWithWeft:
 		return otherCause, !matchesWithWeft
 	case t.weft.endsBefore(v):
@@ -139,6 +163,11 @@ func causeWithDocker(v *visit, withWeft map[meeting]bool, t traces) (why cause, 
 		return belowHook, true
 	}
 	return otherCause, true
+}
+
+// selectsDockersBridge reports whether a condition holds for the network's bridge only with Docker.
+func (c *comparison) selectsDockersBridge(cond condition) bool {
+	return cond.field.isLink() && !cond.negated && cond.hasLink(c.network.Docker.Name) && !cond.hasLink(c.network.Weft.Name)
 }
 
 // causeWithWeft says why a visit with weft's driver may explain a difference.
@@ -167,7 +196,7 @@ func causeWithWeft(v *visit, withDocker map[meeting]bool, t traces) (why cause, 
 
 // endsBefore reports whether a connection was blocked before the packet and base chain of another trace's visit.
 func (t trace) endsBefore(v *visit) bool {
-	order := []string{prerouting, localIn, forward, localOut, postrouting}
+	order := []string{prerouting, routing, localIn, forward, localOut, postrouting}
 	last := t.visits[len(t.visits)-1]
 	if !t.blocked || last.packet.stage != v.packet.stage {
 		return t.blocked && last.packet.stage < v.packet.stage

@@ -11,11 +11,11 @@ import (
 
 // Result is what a comparison has found.
 type Result struct {
-	Differences []Difference // one for each rule
+	Differences []Difference // one for each rule, and those that no rule explains
 	Incomplete  bool         // whether the rules were too many to try all samples
 }
 
-// Compare returns the rules that have another effect on a network if weft is its driver.
+// Compare returns the paths of a network that change if weft is its driver.
 func (f *Firewall) Compare(n Network) (result Result) {
 	for _, fam := range []family{ipv4, ipv6} {
 		part := n.only(fam)
@@ -32,13 +32,23 @@ func (f *Firewall) Compare(n Network) (result Result) {
 	return result
 }
 
-// add keeps one difference for each rule. An opening replaces any other.
+// SourceOptions returns the rules for SNAT that an option of the network can replace. It leaves out most clients.
+func (f *Firewall) SourceOptions(n Network) []Difference {
+	n.Ports, n.AllowsDirectAccess = n.Ports[:min(len(n.Ports), 1)], true
+	return slices.DeleteFunc(f.Compare(n).Differences, func(d Difference) bool { return d.Option == "" })
+}
+
+// add keeps one difference for each rule. An opening replaces any other, and a path that closes all but an opening.
 func (r *Result) add(d Difference) {
-	i := slices.IndexFunc(r.Differences, func(o Difference) bool { return o.Rule == d.Rule })
+	same := func(o Difference) bool {
+		return o.Rule == d.Rule && (d.Rule != "" || o.Effect("", "") == d.Effect("", ""))
+	}
+	i := slices.IndexFunc(r.Differences, same)
 	switch {
 	case i < 0:
 		r.Differences = append(r.Differences, d)
-	case d.Opens && !r.Differences[i].Opens:
+	case r.Differences[i].Opens:
+	case d.Opens, d.Closes && !r.Differences[i].Closes:
 		r.Differences[i] = d
 	}
 }
@@ -53,7 +63,8 @@ type comparison struct {
 	firewall  *Firewall
 	family    family
 	network   Network
-	published map[publishedPort]bool // all ports; network has only one of each kind
+	published map[publishedPort]bool // all ports
+	groups    [][]Port               // the ports that no rule tells apart; network has the first of each group
 
 	links                 []hostrules.Link
 	uplinks, otherBridges []hostrules.Link // those that lead outside, of which there is at least one, and those for guests
@@ -66,8 +77,7 @@ type comparison struct {
 	// natRules has the administrator's rules for NAT that have applied to a sample with Docker.
 	natRules []visit
 	// sources has the addresses with which outgoing samples leave with Docker.
-	sources         map[netip.Addr]bool
-	worksWithDocker bool // whether any sample passes with Docker
+	sources map[netip.Addr]bool
 }
 
 func (f *Firewall) newComparison(fam family, n Network) *comparison {
@@ -75,7 +85,8 @@ func (f *Firewall) newComparison(fam family, n Network) *comparison {
 	for _, p := range n.Ports {
 		c.published[publishedPort{p.Protocol, p.Host.Port()}] = true
 	}
-	n.Ports = f.distinctPorts(n.Ports)
+	c.groups = f.groupPorts(n.Ports)
+	n.Ports = firstOfEach(c.groups)
 	c.network = n
 	for _, l := range c.links {
 		switch {
@@ -84,7 +95,10 @@ func (f *Firewall) newComparison(fam family, n Network) *comparison {
 			c.otherBridges = slices.Insert(c.otherBridges, 0, l)
 		case guestBridge.MatchString(l.Name):
 			c.otherBridges = append(c.otherBridges, l)
-		case !f.isForContainers(l.Name):
+		case f.isForContainers(l.Name):
+		case l.Name == f.routingTable(fam).routes.usual(distantPeers[fam]).link:
+			c.uplinks = slices.Insert(c.uplinks, 0, l)
+		default:
 			c.uplinks = append(c.uplinks, l)
 		}
 	}
@@ -160,9 +174,7 @@ func (t trace) meetings() map[meeting]bool {
 
 // noteDockersPath keeps what the remedies have to preserve.
 func (c *comparison) noteDockersPath(s sample, t trace) {
-	passes := t.passage == passage{}
-	c.worksWithDocker = c.worksWithDocker || passes
-	if passes && s.outgoing {
+	if t.passage == (passage{}) && s.outgoing {
 		c.sources[t.source] = true
 	}
 	for _, v := range t.visits {
@@ -174,14 +186,15 @@ func (c *comparison) noteDockersPath(s sample, t trace) {
 	}
 }
 
-// commonSource returns the host's address that a rule gives all outgoing connections with Docker, but not with weft.
-func (c *comparison) commonSource() netip.Addr {
+// commonSource returns the option for the host's address that a rule gives all outgoing connections with Docker, but not
+// with weft, or "".
+func (c *comparison) commonSource() string {
 	if len(c.sources) != 1 || !slices.ContainsFunc(c.findings, func(x finding) bool { return x.cause == lateForNAT && x.sample.outgoing }) {
-		return netip.Addr{}
+		return ""
 	}
 	source := slices.Collect(maps.Keys(c.sources))[0]
 	if !slices.Contains(c.local, source) {
-		return netip.Addr{}
+		return ""
 	}
-	return source
+	return sourceOption(c.family) + "=" + source.String()
 }

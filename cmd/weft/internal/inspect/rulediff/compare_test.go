@@ -77,16 +77,18 @@ const (
 // host has rules by the comments that they replace. The key nft has the content of the table inet mine.
 type host map[string]string
 
-func (h host) firewall(saved string) *Firewall {
+func (h host) firewall(saved string) *Firewall { return Parse(h.listings(saved)) }
+
+func (h host) listings(saved string) hostrules.Listings {
 	for place, rules := range h {
 		saved = strings.Replace(saved, "#"+place, rules, 1)
 	}
-	return Parse(hostrules.Listings{
+	return hostrules.Listings{
 		Iptables: []hostrules.IptablesListing{{Program: "iptables", Text: saved}},
 		Nftables: []hostrules.NftablesListing{{Table: "ip nat"}, {Table: "inet mine", Text: "table inet mine {\n" + h["nft"] + "\n}"}},
 		IPSets:   h["ipsets"],
 		Links:    hostrules.ParseLinks(links + h["links"]),
-	})
+	}
 }
 
 // shop publishes 8080:80 and 5353:53/udp.
@@ -96,8 +98,8 @@ func shop() Network {
 		Docker: Bridge{Name: "br-0123456789ab"}, Weft: Bridge{Name: "wfb"},
 		Subnets: []netip.Prefix{netip.MustParsePrefix("172.30.1.0/24")},
 		Ports: []Port{
-			{"tcp", netip.AddrPortFrom(netip.Addr{}, 8080), netip.AddrPortFrom(server, 80)},
-			{"udp", netip.AddrPortFrom(netip.Addr{}, 5353), netip.AddrPortFrom(server, 53)},
+			{Protocol: "tcp", Host: netip.AddrPortFrom(netip.Addr{}, 8080), Container: netip.AddrPortFrom(server, 80)},
+			{Protocol: "udp", Host: netip.AddrPortFrom(netip.Addr{}, 5353), Container: netip.AddrPortFrom(server, 53)},
 		},
 	}
 }
@@ -105,8 +107,8 @@ func shop() Network {
 func report(r Result) string {
 	var lines []string
 	for _, d := range r.Differences {
-		lines = append(lines, fmt.Sprintf("opens=%t intended=%t option=%s `%s` %s; %s: %s",
-			d.Opens, d.Intended, d.Option, d.Rule, d.Explain("shop"), d.Advice, d.Command))
+		lines = append(lines, fmt.Sprintf("opens=%t intended=%t option=%s `%s` %s, %s; %s: %s",
+			d.Opens, d.Intended, d.Option, d.Rule, d.Effect("shop", "would"), d.Reason(), d.Advice, d.Command))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -131,7 +133,7 @@ func TestRuleWithAnotherEffectIsNamedWithItsRemedy(t *testing.T) {
 		want []string
 	}{
 		"DROP in the chain DOCKER": {host{"first": "-A DOCKER ! -s 10.99.0.9/32 -i eth0 -j DROP"}, []string{
-			"opens=true", "connections to ports of shop, such as 8080/tcp, pass where Docker blocks them",
+			"opens=true", "would reach shop at port 8080",
 			" -o wfb+ ! -s 10.99.0.9/32 -i eth0 -m conntrack --ctstate NEW -j DROP",
 		}},
 		"one client of a UDP port":          {host{"first": "-A DOCKER -s 8.8.8.8/32 -p udp -m udp --dport 53 -j REJECT"}, []string{"opens=true", "5353/udp"}},
@@ -139,28 +141,28 @@ func TestRuleWithAnotherEffectIsNamedWithItsRemedy(t *testing.T) {
 		"a match of an unknown module":      {host{"first": "-A DOCKER -m geoip ! --source-country DE -j DROP"}, []string{"opens=true", "-m geoip ! --source-country DE -m"}},
 		"a set that is still empty":         {host{"first": "-A DOCKER -m set --match-set bans src -j DROP", "ipsets": "create bans hash:ip"}, []string{"opens=true"}},
 		"a jump from the chain DOCKER":      {host{"first": "-A DOCKER -j mine\n-A mine -s 8.8.8.8/32 -j DROP"}, []string{"opens=true", "NEW -j mine"}},
-		"a queue in the chain DOCKER":       {host{"first": "-A DOCKER -j NFQUEUE --queue-num 1"}, []string{"opens=false", "may pass or fail"}},
+		"a queue in the chain DOCKER":       {host{"first": "-A DOCKER -j NFQUEUE --queue-num 1"}, []string{"opens=false", "perhaps gain or lose"}},
 		"a comment for a shell":             {host{"mangle": markClients, "first": `-A DOCKER-USER -m mark --mark 0x1 -m comment --comment "it\'s $(x) --mark 0x1" -j DROP`}, []string{`0xefffffff -m comment --comment 'it'\''s $(x) --mark 0x1' `}},
 		"a comment like a flag":             {host{"first": "-A DOCKER -m comment --comment -j -j DROP"}, []string{"-o wfb+ -m conntrack --ctstate NEW -j DROP"}},
-		"a mark from a map":                 {host{"nft": forwardChain("meta mark 0x00000004 drop") + "\nchain marks {\ntype filter hook prerouting priority mangle;\nmeta mark set tcp dport map { 8080 : 0x00000004 }\n}"}, []string{"opens=true", "8080/tcp"}},
-		"a kill switch in FORWARD":          {host{"last": "-A FORWARD ! -o wg0 -j REJECT"}, []string{"opens=false intended=true", "can fail"}},
+		"a mark from a map":                 {host{"nft": forwardChain("meta mark 0x00000004 drop") + "\nchain marks {\ntype filter hook prerouting priority mangle;\nmeta mark set tcp dport map { 8080 : 0x00000004 }\n}"}, []string{"opens=true", "port 8080"}},
+		"a kill switch in FORWARD":          {host{"last": "-A FORWARD ! -o wg0 -j REJECT"}, []string{"opens=false intended=true", "lose access"}},
 		"a mark without a mask":             {host{"mangle": markClients, "first": "-A DOCKER-USER -m mark --mark 0x1 -j DROP"}, []string{"opens=true", "iptables -I DOCKER-USER 1 -m mark --mark 0x1/0xefffffff -j DROP && iptables -D DOCKER-USER -m mark --mark 0x1 -j DROP"}},
 		"a mark in a verdict map":           {host{"mangle": markClients, "nft": forwardChain("meta mark vmap { 0x00000001 : drop, 0x00000002 : accept }")}, []string{"opens=true", "handle 7 meta mark & 0xefffffff vmap {"}},
 		"a mark in a logging rule":          {host{"mangle": markClients, "nft": forwardChain(`meta mark 0x00000001 counter log prefix "no accept " level info reject comment "accept"`)}, []string{"opens=true"}},
-		"a mark in a concatenation":         {host{"nft": forwardChain("meta mark . ip dscp { 0x00000001 . cs1 } drop")}, []string{"opens=false", "may pass or fail"}},
+		"a mark in a concatenation":         {host{"nft": forwardChain("meta mark . ip dscp { 0x00000001 . cs1 } drop")}, []string{"opens=false", "perhaps gain or lose"}},
 		"a mark and a port":                 {host{"mangle": markClients, "nft": forwardChain("meta mark . tcp dport { 0x00000001 . 80 } drop")}, []string{"opens=true", "give the mark the mask"}},
 		"a range of marks":                  {host{"mangle": markClients, "nft": forwardChain("meta mark < 0x00000010 iifname eth0 drop")}, []string{"opens=true", "meta mark & 0xefffffff < 0x00000010"}},
 		"a mark in an anonymous chain":      {host{"mangle": markClients, "nft": forwardChain("iifname eth0 jump {", "meta mark 0x00000001 drop", "}")}, []string{"opens=true", "give the mark the mask"}},
-		"a kill switch with an exception":   {host{"mangle": "-A PREROUTING -s 172.30.1.2/32 -j RETURN\n-A PREROUTING -s 172.30.1.0/24" + setMark, "first": dropMarked}, []string{"opens=true", "outgoing"}},
-		"a kill switch for a set":           {host{"mangle": "-A PREROUTING -m set --match-set vpn src" + setMark, "first": dropMarked, "ipsets": "create vpn hash:ip\nadd vpn 172.30.1.5"}, []string{"opens=true", "outgoing"}},
+		"a kill switch with an exception":   {host{"mangle": "-A PREROUTING -s 172.30.1.2/32 -j RETURN\n-A PREROUTING -s 172.30.1.0/24" + setMark, "first": dropMarked}, []string{"opens=true", "the outside"}},
+		"a kill switch for a set":           {host{"mangle": "-A PREROUTING -m set --match-set vpn src" + setMark, "first": dropMarked, "ipsets": "create vpn hash:ip\nadd vpn 172.30.1.5"}, []string{"opens=true", "the outside"}},
 		"an empty chain of fail2ban":        {host{"first": "-A DOCKER -p tcp -j mine\n-A mine -j RETURN"}, []string{"opens=true", "NEW -j mine"}},
 		"a port added to the chain DOCKER":  {host{"late": "-A DOCKER -p tcp -m tcp --dport 8001 -j DNAT --to-destination 172.30.1.2:8000"}, []string{"opens=true", "--ctorigdstport 8001 "}},
 		"a forwarded range":                 {host{"late": "-A PREROUTING -p udp -m udp --dport 10000:20000 -j DNAT --to-destination 172.30.1.2"}, []string{"-p udp -m conntrack --ctorigdstport 10000:20000 "}},
 		"a forwarded address":               {host{"late": "-A PREROUTING -d 10.99.0.77/32 -j DNAT --to-destination 172.30.1.2"}, []string{"opens=true", "--ctorigdst 10.99.0.77/32 "}},
 		"an address that is left to INPUT":  {host{"nat": "-A PREROUTING -d 10.99.0.1/32 -i eth0 -j ACCEPT", "first": "-A INPUT -j DROP"}, []string{"opens=true", "stops only Docker's NAT"}},
-		"SNAT for a container and a client": {host{"nft": "chain out {\ntype nat hook postrouting priority srcnat + 10;\n" + `ip saddr { 172.17.0.0/16, 8.8.8.8 } oifname "wfb*" snat ip to 10.99.0.77` + "\n}"}, []string{"another source address"}},
+		"SNAT for a container and a client": {host{"nft": "chain out {\ntype nat hook postrouting priority srcnat + 10;\n" + `ip saddr { 172.17.0.0/16, 8.8.8.8 } oifname "wfb*" snat ip to 10.99.0.77` + "\n}"}, []string{"from another address"}},
 		"SNAT for one container":            {host{"nat": "-A POSTROUTING -s 172.30.1.2/32 -o eth0 -j SNAT --to-source 10.99.0.77"}, []string{"option= "}},
-		"SNAT on the only uplink":           {host{"nat": "-A POSTROUTING -s 172.30.1.0/24 -o eth0 -j SNAT --to-source 10.99.0.77"}, []string{"opens=false", "option=" + plugin.OptionHostIPv4 + "=10.99.0.77", "lose the source address 10.99.0.77"}},
+		"SNAT on the only uplink":           {host{"nat": "-A POSTROUTING -s 172.30.1.0/24 -o eth0 -j SNAT --to-source 10.99.0.77"}, []string{"opens=false", "option=" + plugin.OptionHostIPv4 + "=10.99.0.77", "from another address than 10.99.0.77"}},
 		"SNAT in the form of Docker's":      {host{"nat": "-A POSTROUTING -s 172.30.1.0/24 ! -o br-0123456789ab -j SNAT --to-source 10.99.0.77"}, []string{"option=" + plugin.OptionHostIPv4, `oifname != "wfb*" snat to 10.99.0.77`}},
 		"SNAT on one of two uplinks":        {host{"nat": "-A POSTROUTING -o eth0 -j SNAT --to-source 10.99.0.77", "links": "4: wg0 inet 10.8.0.1/24"}, []string{"option= ", "host_ipv4=10.99.0.77; otherwise", `oifname "eth0" snat to 10.99.0.77;`}},
 		"SNAT for mail in a user chain":     {host{"nat": "-A POSTROUTING -p tcp -m tcp --dport 25 -j mine\n-A mine -j SNAT --to-source 10.99.0.77"}, []string{"option= ", "th dport 25 snat to"}},
@@ -229,15 +231,10 @@ func TestLibvirtBetweenTheRulesOfDocker20IsNotNamed(t *testing.T) {
 	}
 }
 
-func TestManualsRuleForTheMarkOpensOnlyWhereDockersBridgeWorks(t *testing.T) {
-	const byMark = "meta mark & 0x10000000 != 0x00000000 accept"
-	for want, rules := range map[string][]string{
-		"opens=false intended=true": {byMark, "drop"},
-		"opens=true intended=true":  {byMark, "ct state established accept", "tcp dport 80 accept", "drop"},
-	} {
-		if got := report(host{"nft": forwardChain(rules...)}.firewall(docker29).Compare(shop())); !strings.HasPrefix(got, want) {
-			t.Errorf("%q: got %s, want %s", rules, got, want)
-		}
+func TestManualsRuleForTheMarkOpensOnPurpose(t *testing.T) {
+	h := host{"nft": forwardChain("meta mark & 0x10000000 != 0x00000000 accept", "drop")}
+	if got := report(h.firewall(docker29).Compare(shop())); !strings.HasPrefix(got, "opens=true intended=true") {
+		t.Errorf("got %s", got)
 	}
 }
 
@@ -279,7 +276,7 @@ func TestOpeningIsFoundBelowThousandsOfBansAndPorts(t *testing.T) {
 	}
 	n := shop()
 	for port := uint16(10000); port <= 20000; port++ {
-		n.Ports = append(n.Ports, Port{"udp", netip.AddrPortFrom(netip.Addr{}, port), netip.AddrPortFrom(n.Ports[0].Container.Addr(), port)})
+		n.Ports = append(n.Ports, Port{Protocol: "udp", Host: netip.AddrPortFrom(netip.Addr{}, port), Container: netip.AddrPortFrom(n.Ports[0].Container.Addr(), port)})
 	}
 	result := host{"first": bans.String() + "-A DOCKER -s 8.8.8.8/32 -p udp -m udp --dport 15000 -j DROP"}.firewall(docker29).Compare(n)
 	if got := report(result); !strings.Contains(got, "15000/udp") || result.Incomplete {

@@ -14,10 +14,9 @@ type outcome struct {
 	doubtful *rule
 }
 
-// passage says where a connection ends. It is zero for one that the host forwards to its server.
+// passage says where a connection ends. It is zero for one that reaches its server.
 type passage struct {
 	blocked  bool
-	proxied  bool  // It ends at the host's socket for the port, whose program connects to the container.
 	diverted *rule // This rule sends it to another server.
 }
 
@@ -29,10 +28,10 @@ type trace struct {
 
 // follow leads the first packets of a sample through a ruleset.
 func (c *comparison) follow(s sample, w walk) trace {
-	w.addressOn = c.addressOn
+	w.addressOn, w.outgoing = c.addressOn, s.outgoing
 	p := packet{
 		protocol: s.protocol, client: s.client, target: s.target,
-		peer: s.peer(), assumed: s.assumed, local: c.local,
+		peer: s.peer(), clientLink: c.clientLink(s), assumed: s.assumed, local: c.local,
 	}
 	o := outcome{passage: c.connect(s, &w, &p)}
 	if o.passage == (passage{}) {
@@ -46,6 +45,15 @@ func (c *comparison) follow(s sample, w walk) trace {
 	}
 	c.steps += w.steps
 	return trace{o, w.visits}
+}
+
+// clientLink returns the link on which the client of a sample waits for replies. A port on the address of another link,
+// such as a VPN's, has no clients there.
+func (c *comparison) clientLink(s sample) string {
+	if l, found := linkWith(c.uplinks, s.target.Addr()); s.outgoing || s.bound && found && l.Name != s.link {
+		return ""
+	}
+	return s.link
 }
 
 // connect follows the first request and, if the host forwards that, the packets after it.
@@ -66,8 +74,7 @@ func (c *comparison) connect(s sample, w *walk, p *packet) passage {
 	case !s.outgoing && !toNetwork:
 		return c.connectByProxy(s, w, p)
 	}
-	p.out = far
-	if !w.pass(p, forward, postrouting) {
+	if !w.forward(p, far) {
 		return blocked
 	}
 	for next := firstReply; next <= laterReply; next++ {
@@ -76,15 +83,24 @@ func (c *comparison) connect(s sample, w *walk, p *packet) passage {
 		if !w.pass(p, prerouting) || p.untracked { // Without connection tracking, NAT fails.
 			return blocked
 		}
-		p.out = far
-		if !w.pass(p, forward, postrouting) {
+		if !w.forward(p, far) {
 			return blocked
 		}
 	}
 	return passage{}
 }
 
-// connectByProxy continues with a request for the host, which no rule has translated.
+// forward leads a packet on from the hook prerouting, and reports whether it leaves by a link.
+func (w *walk) forward(p *packet, out string) bool {
+	if !w.pass(p, routing) {
+		return false
+	}
+	p.out = out
+	return w.pass(p, forward, postrouting)
+}
+
+// connectByProxy continues with a request for the host, which no rule has translated. docker-proxy takes it, and
+// opens a connection of its own to the container.
 func (c *comparison) connectByProxy(s sample, w *walk, p *packet) passage {
 	blocked := passage{blocked: true}
 	if !s.server.IsValid() || c.network.NoProxy || !w.pass(p, localIn) {
@@ -92,7 +108,7 @@ func (c *comparison) connectByProxy(s sample, w *walk, p *packet) passage {
 	}
 	p.begin(firstReply, "")
 	p.out = s.link
-	if !w.pass(p, localOut, postrouting) {
+	if !w.pass(p, localOut, routing, postrouting) {
 		return blocked
 	}
 	own := packet{
@@ -108,7 +124,8 @@ func (c *comparison) connectByProxy(s sample, w *walk, p *packet) passage {
 	if !w.pass(&own, prerouting, localIn) {
 		return blocked
 	}
-	return passage{proxied: true}
+	p.source = own.client
+	return passage{}
 }
 
 // aspect is a way in which two outcomes can differ.

@@ -2,6 +2,7 @@ package rulediff
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -9,14 +10,21 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// withDockersRules returns the firewall with the rules that Docker writes for a network. Those of a running network
-// are there already, and decide first. The others stand in for those of a network or container that Docker lacks.
+// withDockersRules returns the firewall with Docker's rules for a network. For what runs, those are the rules that the
+// host has, whatever has become of them. Others stand in for those of a network or a port that Docker lacks.
 func (f *Firewall) withDockersRules(fam family, n Network) *ruleset {
 	rs := f.newRuleset(fam, n.Docker.Name)
-	f.removeDirectAccessRules(rs, fam)
+	n.Ports = slices.DeleteFunc(slices.Clone(n.Ports), func(p Port) bool { return p.Open })
+	rs.network = n
 	for name, lines := range map[string][]string{"nat": dockersNATRules(fam, n), "filter": dockersFilterRules(fam, n)} {
 		t := f.dockersTable(fam, name)
-		if t == nil {
+		switch {
+		case len(lines) == 0:
+			continue
+		case t == nil && n.runs() && name == "filter":
+			f.admitPortsInNftables(rs, fam)
+			continue
+		case t == nil:
 			t = f.separateTable(fam, name)
 			rs.add(t)
 		}
@@ -25,11 +33,18 @@ func (f *Firewall) withDockersRules(fam family, n Network) *ruleset {
 	return rs
 }
 
-// removeDirectAccessRules leaves out Docker's rules in the table raw. They drop replies to connections without NAT, which
-// docs/parity.md lists, and would hide the other differences of those.
-func (f *Firewall) removeDirectAccessRules(rs *ruleset, fam family) {
-	for _, t := range f.iptablesTables(fam, "raw") {
-		rs.remove(t, func(r *rule) bool { return r.owner == docker })
+// admitPortsInNftables adds rules for the ports of stopped containers to the table of Docker's nftables backend.
+func (f *Firewall) admitPortsInNftables(rs *ruleset, fam family) {
+	for _, t := range f.tables {
+		c := t.chain("filter-forward-in__" + rs.bridge)
+		if c == nil || t.family != fam {
+			continue
+		}
+		for _, p := range rs.network.Ports {
+			r := &rule{chain: c, owner: docker}
+			nftTable{table: t}.parseRule(r, nftWords(fmt.Sprintf("%s daddr %s %s dport %d accept", fam, p.Container.Addr(), p.Protocol, p.Container.Port())))
+			rs.replaced[c] = append([]*rule{r}, rs.rulesOf(c)...)
+		}
 	}
 }
 
@@ -45,7 +60,7 @@ func dockersNATRules(fam family, n Network) (lines []string) {
 		}
 		lines = append(lines, fmt.Sprintf("-A DOCKER %s ! -i %s -p %s --dport %d -j DNAT --to-destination %s", address, bridge, p.Protocol, p.Host.Port(), p.Container))
 	}
-	if !n.Docker.masquerades(fam) {
+	if n.runs() || !n.Docker.masquerades(fam) {
 		return lines
 	}
 	target := "MASQUERADE"
@@ -58,16 +73,18 @@ func dockersNATRules(fam family, n Network) (lines []string) {
 	return lines
 }
 
-func dockersFilterRules(fam family, n Network) []string {
+func dockersFilterRules(fam family, n Network) (lines []string) {
 	bridge := n.Docker.Name
-	lines := []string{
-		"-A DOCKER-CT -o " + bridge + " -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
-		"-A DOCKER-BRIDGE -o " + bridge + " -j DOCKER",
-		"-A DOCKER-FORWARD -i " + bridge + " -j ACCEPT",
-	}
 	for _, p := range n.Ports {
 		lines = append(lines, fmt.Sprintf("-A DOCKER -d %s -o %s -p %s --dport %d -j ACCEPT", p.Container.Addr(), bridge, p.Protocol, p.Container.Port()))
 	}
+	if n.runs() {
+		return lines
+	}
+	lines = slices.Insert(lines, 0,
+		"-A DOCKER-CT -o "+bridge+" -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT",
+		"-A DOCKER-BRIDGE -o "+bridge+" -j DOCKER",
+		"-A DOCKER-FORWARD -i "+bridge+" -j ACCEPT")
 	if n.Docker.gatewayMode(fam) == record.GatewayUnprotected {
 		return append(lines, "-A DOCKER -o "+bridge+" -j ACCEPT")
 	}
@@ -76,7 +93,7 @@ func dockersFilterRules(fam family, n Network) []string {
 
 // separateTable stands for the table of Docker's nftables backend, which has the same priorities as those of iptables.
 func (f *Firewall) separateTable(fam family, name string) *table {
-	t := &table{program: "iptables", family: fam, name: name, created: f.created[string(fam)+" docker-bridges"]}
+	t := &table{program: "iptables", family: fam, name: name, created: f.created[string(fam)+" "+hostrules.DockersTable]}
 	t.declareChain("DOCKER", "-")
 	if name == "filter" {
 		t.declareChain("FORWARD", "ACCEPT")
@@ -128,9 +145,44 @@ func dockersPlace(rules []*rule, bridge string, inForward bool) int {
 
 // isDockersRuleFor reports whether a rule leaves with a network of Docker's.
 func isDockersRuleFor(n Network, r *rule) bool {
-	if r.owner != docker {
-		return false
+	namesNetwork := func(c condition) bool {
+		inSubnet := len(c.addresses) > 0 && n.contains(c.addresses[0].From())
+		return inSubnet || c.field.isLink() && c.hasLink(n.Docker.Name)
 	}
-	namesNetwork := func(word string) bool { return word == n.Docker.Name || n.contains(hostrules.ParsePrefix(word).Addr()) }
-	return n.contains(r.to.Addr()) || slices.ContainsFunc(strings.Fields(r.line), namesNetwork)
+	return r.owner == docker && (n.contains(r.to.Addr()) || slices.ContainsFunc(r.conditions, namesNetwork))
+}
+
+// placesOfDockersRules says for each address of a container, with a port or with 0, which chains have a rule of Docker's
+// for it, and below how many others. That tells apart the ports whose rules somebody has deleted or overtaken.
+func (f *Firewall) placesOfDockersRules() map[netip.AddrPort]string {
+	places := map[netip.AddrPort]string{}
+	for _, t := range f.tables {
+		for _, c := range t.chains {
+			others := 0
+			for _, r := range c.rules {
+				if r.owner != docker {
+					others++
+				} else if key, protocol := r.containerAndPort(); key.IsValid() {
+					places[key] += fmt.Sprintln(t.name, c.name, others, protocol)
+				}
+			}
+		}
+	}
+	return places
+}
+
+// containerAndPort returns the container that a rule of Docker's is for, with the port that it matches.
+func (r *rule) containerAndPort() (key netip.AddrPort, protocols []string) {
+	addr, port := r.to.Addr(), uint16(0)
+	for _, c := range r.conditions {
+		switch {
+		case c.field == dstAddr && !addr.IsValid() && len(c.addresses) > 0:
+			addr = c.addresses[0].From()
+		case c.field == dstPort:
+			port = uint16(c.numbers[0].first)
+		case c.field == protocol:
+			protocols = c.words
+		}
+	}
+	return netip.AddrPortFrom(addr, port), protocols
 }

@@ -41,7 +41,7 @@ func Parse(l hostrules.Listings) *Firewall {
 			c.expectBans()
 		}
 	}
-	f.tables = append(f.tables, parseRoutingRules(ipv4, l.Routing["-4"]), parseRoutingRules(ipv6, l.Routing["-6"]))
+	f.tables = append(f.tables, parseRouting(ipv4, l.Routing["-4"], l.Routes["-4"]), parseRouting(ipv6, l.Routing["-6"], l.Routes["-6"]))
 	return f
 }
 
@@ -61,9 +61,10 @@ func familyOf(addr netip.Addr) family {
 	return ipv6
 }
 
-// These are the hooks of netfilter.
+// These are the hooks of netfilter, and the lookup of a route between them.
 const (
 	prerouting  = "prerouting"
+	routing     = "routing"
 	localIn     = "input"
 	forward     = "forward"
 	localOut    = "output"
@@ -78,6 +79,7 @@ type table struct {
 	legacy  bool
 	created int // as in Firewall; 0 if it is not known
 	chains  []*chain
+	routes  routeTables // only for routing rules
 }
 
 func (t *table) isIptables() bool { return strings.Contains(t.program, "tables") }
@@ -143,6 +145,7 @@ type rule struct {
 	verdict    verdict
 	jumpTo     *chain         // for jump and goTo
 	to         netip.AddrPort // for dnat and snat; either part may be zero
+	lookup     routeLookup    // for route
 	statement  string         // a verdict of NAT in the words of nft, or ""
 }
 
@@ -161,7 +164,7 @@ const (
 	masquerade
 	redirect // to a socket of the host
 	notrack
-	route   // a routing rule applies
+	route   // a routing rule looks into a table
 	unknown // such as NFQUEUE
 )
 

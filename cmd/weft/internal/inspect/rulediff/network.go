@@ -1,6 +1,8 @@
 package rulediff
 
 import (
+	"cmp"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -16,6 +18,11 @@ type Network struct {
 	Subnets      []netip.Prefix // at least one
 	Ports        []Port
 	NoProxy      bool // whether dockerd has userland-proxy=false
+	// Running has the addresses of the containers that run with Docker's driver. If there are any, Docker's side is what
+	// the host has. Otherwise, it is what Docker would write.
+	Running []netip.Addr
+	// AllowsDirectAccess is set before Docker 28, which does not keep other hosts from the containers' own addresses.
+	AllowsDirectAccess bool
 }
 
 // Bridge is what depends on the driver of a network.
@@ -29,6 +36,16 @@ type Port struct {
 	Protocol  string
 	Host      netip.AddrPort // without an address, or with the unspecified one, if it is on all of the host's
 	Container netip.AddrPort
+	Name      string // of the container or its service; may be empty
+	Open      bool   // whether Docker publishes it now
+}
+
+func (p Port) describe(network string) string {
+	text := fmt.Sprintf("%s at port %d", cmp.Or(p.Name, network), p.Host.Port())
+	if p.Protocol != "tcp" {
+		text += "/" + p.Protocol
+	}
+	return text
 }
 
 // isRouted reports whether clients use the container's own address.
@@ -75,6 +92,8 @@ func (b Bridge) pattern() string {
 // nftPattern is like pattern, for nftables.
 func (b Bridge) nftPattern() string { return `"` + strings.Replace(b.pattern(), "+", "*", 1) + `"` }
 
+func (n Network) runs() bool { return len(n.Running) > 0 }
+
 func (n Network) contains(addr netip.Addr) bool {
 	return slices.ContainsFunc(n.Subnets, func(subnet netip.Prefix) bool { return subnet.Contains(addr) })
 }
@@ -82,6 +101,7 @@ func (n Network) contains(addr netip.Addr) bool {
 // only returns the part of the network that has one IP family, without the ports that only the host reaches.
 func (n Network) only(fam family) Network {
 	n.Subnets = slices.DeleteFunc(slices.Clone(n.Subnets), func(subnet netip.Prefix) bool { return familyOf(subnet.Addr()) != fam })
+	n.Running = slices.DeleteFunc(slices.Clone(n.Running), func(addr netip.Addr) bool { return !n.contains(addr) })
 	var ports []Port
 	for _, p := range n.Ports {
 		otherFamily := p.Host.Addr().IsValid() && familyOf(p.Host.Addr()) != fam

@@ -37,9 +37,10 @@ type packet struct {
 	untracked      bool
 	early          bool // whether connection tracking has not seen the packet yet
 
-	peer    netip.Addr // the end that is outside the network
-	assumed assumptions
-	local   []netip.Addr // the addresses of the host
+	peer       netip.Addr // the end that is outside the network
+	clientLink string     // where a client outside the network has sent its request, or ""
+	assumed    assumptions
+	local      []netip.Addr // the addresses of the host
 }
 
 func (p *packet) address(f field) netip.Addr {

@@ -48,6 +48,7 @@ var weftsRule = regexp.MustCompile(`^-A FORWARD .*--comment "?weft([_.]\S*)?"? -
 func (f *Firewall) parseIptables(listing hostrules.IptablesListing) (tables []*table) {
 	var t *table
 	numbers := map[*chain]int{}
+	written := hostrules.Copies{}
 	for line := range strings.SplitSeq(listing.Text, "\n") {
 		words := strings.Fields(line)
 		switch {
@@ -59,6 +60,9 @@ func (f *Firewall) parseIptables(listing hostrules.IptablesListing) (tables []*t
 			t.declareChain(words[0][1:], words[1])
 		case words[0] == "-A":
 			r := f.iptablesRule(t, line)
+			if r.owner == docker && written.IsCopy(t.name, line) {
+				r.owner = administrator
+			}
 			numbers[r.chain]++
 			r.number = numbers[r.chain]
 			r.chain.rules = append(r.chain.rules, r)
@@ -174,6 +178,8 @@ func (f *Firewall) iptablesCondition(fam family, module string, o iptrule.Option
 	switch o.Flag {
 	case "--mark":
 		return markCondition(markModules[module], o.Negated, o.Value())
+	case "--physdev-is-bridged": // The host routes all samples, so the condition has no value that holds.
+		return condition{field: inLink, negated: o.Negated}, true
 	case "--match-set":
 		return f.ipsetCondition(o)
 	}

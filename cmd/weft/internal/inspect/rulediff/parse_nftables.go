@@ -120,6 +120,9 @@ func (t nftTable) addChain(b *nftBlock) {
 		for _, words := range t.expand(nftWords(body)) {
 			r := &rule{chain: c, text: place + strings.Join(strings.Fields(body), " "), line: body}
 			r.number, _ = strconv.Atoi(handle) // Without one, no command can replace the rule.
+			if t.name == hostrules.DockersTable {
+				r.owner = docker
+			}
 			t.parseRule(r, words)
 			c.rules = append(c.rules, r)
 		}

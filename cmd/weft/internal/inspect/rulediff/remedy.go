@@ -24,6 +24,14 @@ func (c *comparison) remedy(x finding) (advice, command string) {
 		return copyFromForward(x)
 	case exemptsFromDNAT:
 		return "filter these connections in " + userChain + " instead", ""
+	case filtersProxy:
+		return "to keep such a port closed, publish it on 127.0.0.1", ""
+	case belowExemptions:
+		return "if the ports must answer only in the VPN, publish them on its address", ""
+	case namesBridge:
+		return c.copiesForWeftsBridge(x)
+	case noRule:
+		return "a restart of Docker writes its rules again, which may open ports", ""
 	case unpublishedPort:
 		return c.closeForwardedPort(x)
 	case onlyWithWeft:
@@ -35,6 +43,57 @@ func (c *comparison) remedy(x finding) (advice, command string) {
 	default:
 	}
 	return "", ""
+}
+
+// copiesForWeftsBridge returns commands that put a copy above each rule that names Docker's bridge. They begin with the
+// last rule, because a copy shifts those below it.
+func (c *comparison) copiesForWeftsBridge(x finding) (advice, command string) {
+	canBeCopied := func(r *rule) bool { return c.copyForWeftsBridge(r) != "" }
+	if !canBeCopied(x.rule) {
+		return "make it cover " + c.network.Weft.pattern() + " too", ""
+	}
+	var rules []*rule
+	for _, other := range c.findings {
+		if other.cause == namesBridge && canBeCopied(other.rule) && !slices.Contains(rules, other.rule) {
+			rules = append(rules, other.rule)
+		}
+	}
+	slices.SortFunc(rules, func(a, b *rule) int { return b.number - a.number })
+	var commands []string
+	for _, r := range rules {
+		commands = append(commands, c.copyForWeftsBridge(r))
+	}
+	return "to repeat it for " + c.network.Weft.pattern(), strings.Join(commands, " && ")
+}
+
+// copyForWeftsBridge returns the command for one rule, or "".
+func (c *comparison) copyForWeftsBridge(r *rule) string {
+	t := r.chain.table
+	if t.isIptables() {
+		place := append(strings.Fields(t.command()), "-I", r.chain.name, strconv.Itoa(r.number))
+		return shellLine(append(place, c.withWeftsBridge(arguments(r.line))...)...)
+	}
+	line := r.line
+	for _, cond := range r.conditions {
+		if c.selectsDockersBridge(cond) {
+			line = strings.Replace(line, cond.nft, string(cond.field)+" "+c.network.Weft.nftPattern(), 1)
+		}
+	}
+	if t.program != "nft" || line == r.line || !r.canBeNamed() {
+		return ""
+	}
+	return shellLine("nft", fmt.Sprintf("insert rule %s %s %s handle %d %s", t.family, t.name, r.chain.name, r.number, line))
+}
+
+// withWeftsBridge replaces Docker's bridge in the arguments of a rule of iptables.
+func (c *comparison) withWeftsBridge(words []string) []string {
+	for i := 1; i < len(words); i++ {
+		byName := condition{words: []string{strings.Replace(words[i], "+", "*", 1)}}
+		if (words[i-1] == "-i" || words[i-1] == "-o") && byName.hasLink(c.network.Docker.Name) {
+			words[i] = c.network.Weft.pattern()
+		}
+	}
+	return words
 }
 
 // copyFromDockersChain returns commands that repeat the administrator's rules of a chain, up to the last that weft's
@@ -96,8 +155,13 @@ func marksInOtherChainOfDockers(given *chain) bool {
 
 // mayAccept reports whether any of the rules accepts, or leads to one that does.
 func mayAccept(rules []*rule, depth int) bool {
+	return leadsTo(rules, depth, func(r *rule) bool { return r.verdict == accept })
+}
+
+// leadsTo reports whether any of the rules is a wanted one, or jumps to a chain that leads to one.
+func leadsTo(rules []*rule, depth int, wanted func(*rule) bool) bool {
 	return slices.ContainsFunc(rules, func(r *rule) bool {
-		return r.verdict == accept || r.jumpTo != nil && depth > 0 && mayAccept(r.jumpTo.rules, depth-1)
+		return wanted(r) || r.jumpTo != nil && depth > 0 && leadsTo(r.jumpTo.rules, depth-1, wanted)
 	})
 }
 
@@ -140,14 +204,8 @@ func DeleteFromForward(program, rule string) string {
 // copyForWeft returns the arguments of a rule in a chain of Docker's, so that it matches the same packets of weft's in
 // an earlier chain. The chain DOCKER sees only new connections to containers.
 func (c *comparison) copyForWeft(r *rule) []string {
-	words := arguments(outsideQuotes(r.line, maskIptablesMarks))
+	words := c.withWeftsBridge(arguments(outsideQuotes(r.line, maskIptablesMarks)))
 	pattern := c.network.Weft.pattern()
-	for i := 1; i < len(words); i++ {
-		byName := condition{words: []string{strings.Replace(words[i], "+", "*", 1)}}
-		if (words[i-1] == "-i" || words[i-1] == "-o") && byName.hasLink(c.network.Docker.Name) {
-			words[i] = pattern
-		}
-	}
 	target := slices.IndexFunc(words, func(word string) bool { return word == "-j" || word == "-g" })
 	if target < 0 {
 		target = len(words)

@@ -34,9 +34,8 @@ func maskedReplacement(r *rule) (advice, command string) {
 	if t.program == "nft" {
 		masked = outsideQuotes(r.line, maskNftMarks)
 	}
-	cannotBeNamed := strings.Contains(r.chain.name+r.line, anonymousSuffix) || strings.Contains(r.line, hostrules.LineBreak)
 	switch {
-	case masked == r.line, cannotBeNamed:
+	case masked == r.line, !r.canBeNamed():
 		return fmt.Sprintf("give the mark the mask %#x", otherBits), ""
 	case t.program == "nft":
 		// Upstream: seen on nft 1.0.6: "replace rule" aborts for a rule with a set of subnets.
@@ -51,6 +50,11 @@ func maskedReplacement(r *rule) (advice, command string) {
 		return fmt.Sprintf("%s rule %s priority %d %s", t.program, verb, r.number, shellLine(strings.Fields(line)...))
 	}
 	return purpose, change("add", masked) + " && " + change("del", r.line)
+}
+
+// canBeNamed reports whether a command can repeat a rule.
+func (r *rule) canBeNamed() bool {
+	return !strings.Contains(r.chain.name+r.line, anonymousSuffix) && !strings.Contains(r.line, hostrules.LineBreak)
 }
 
 // outsideQuotes changes a rule, but not its comments.

@@ -8,6 +8,7 @@ import (
 // ruleset is the firewall of one IP family, with one driver's rules for a network.
 type ruleset struct {
 	bridge   string
+	network  Network
 	byHook   map[string][]*chain // the base chains, in the order in which a packet passes them
 	replaced map[*chain][]*rule  // the chains whose rules differ from the host's
 	wefts    *table              // nil with Docker's rules

@@ -35,6 +35,8 @@ type sample struct {
 	client, target netip.AddrPort
 	server         netip.AddrPort // the container's end, if target is a published port
 	bound          bool           // whether that port is on one address only
+	direct         bool           // whether target is a container's own address
+	group          int            // for a published port, the position of the ports that it stands for
 	assumed        assumptions
 	weftIsNewer    bool // whether weft's chains precede others of the same priority
 }
@@ -55,19 +57,9 @@ func (s sample) withPeer(addr netip.Addr) sample {
 	return s
 }
 
-// subject names the connections of a network that the sample stands for.
-func (s sample) subject(network string) string {
-	if s.outgoing {
-		return "outgoing connections of " + network
-	}
-	if !s.server.IsValid() {
-		return "the connections that it forwards to " + network
-	}
-	return fmt.Sprintf("connections to ports of %s, such as %d/%s,", network, s.target.Port(), s.protocol)
-}
-
-// firstSamples returns an outgoing connection, one to each published port, and one to a port that only a rule of the
-// administrator could forward. Clients come from outside, and from another bridge of Docker's.
+// firstSamples returns an outgoing connection, one to each published port, one to a port that only a rule of the
+// administrator could forward, and those to the containers' own addresses. Clients come from outside, and from another
+// bridge of Docker's.
 func (c *comparison) firstSamples() (list []sample) {
 	uplink, peer := c.uplinks[0], distantPeers[c.family]
 	container := c.network.gateway().Next()
@@ -83,17 +75,25 @@ func (c *comparison) firstSamples() (list []sample) {
 		client: netip.AddrPortFrom(peer, clientPort), target: netip.AddrPortFrom(uplink.Addrs[0].Addr(), serverPort),
 	}
 	list = []sample{outgoing, unpublished}
-	for _, p := range c.network.Ports {
+	for i, p := range c.network.Ports {
 		s := unpublished
-		s.protocol, s.server, s.bound = p.Protocol, p.Container, !p.onAllAddresses()
+		s.protocol, s.server, s.bound, s.group = p.Protocol, p.Container, !p.onAllAddresses(), i
 		s.target = netip.AddrPortFrom(s.target.Addr(), p.Host.Port())
 		if s.bound {
 			s.target = p.Host
+		}
+		if l, found := linkWith(c.uplinks, s.target.Addr()); found && s.bound {
+			s.link = l.Name
 		}
 		list = append(list, s)
 		if len(c.otherBridges) > 0 {
 			list = append(list, c.onLink(s, c.otherBridges[0].Name))
 		}
+	}
+	for _, p := range c.directTargets() {
+		s := unpublished
+		s.protocol, s.target, s.bound, s.direct = p.Protocol, p.Container, true, true
+		list = append(list, s)
 	}
 	for i := range list {
 		list[i].origin = i
@@ -101,8 +101,26 @@ func (c *comparison) firstSamples() (list []sample) {
 	return list
 }
 
-// distinctPorts returns one port of each group that the administrator's rules cannot tell apart.
-func (f *Firewall) distinctPorts(ports []Port) (list []Port) {
+// directTargets returns the ports that clients may try at the own addresses of running containers: the published ones,
+// and another of each.
+func (c *comparison) directTargets() (list []Port) {
+	if c.network.AllowsDirectAccess {
+		return nil
+	}
+	for _, addr := range c.network.Running {
+		list = append(list, Port{Protocol: "tcp", Container: netip.AddrPortFrom(addr, serverPort)})
+	}
+	list = firstOfEach(c.firewall.groupPorts(list))
+	for _, p := range c.network.Ports {
+		if p.Open && !p.isRouted() {
+			list = append(list, p)
+		}
+	}
+	return list
+}
+
+// groupPorts puts together the ports that no rule tells apart.
+func (f *Firewall) groupPorts(ports []Port) (groups [][]Port) {
 	var onPorts, onAddresses []*condition
 	f.eachCondition(func(c *condition) {
 		if c.field.isPort() {
@@ -112,8 +130,9 @@ func (f *Firewall) distinctPorts(ports []Port) (list []Port) {
 			onAddresses = append(onAddresses, c)
 		}
 	})
+	places := f.placesOfDockersRules()
 	byAddress := map[netip.Addr]string{}
-	groups := map[string]bool{}
+	positions := map[string]int{}
 	for _, p := range ports {
 		container := p.Container.Addr()
 		if _, known := byAddress[container]; !known {
@@ -121,11 +140,20 @@ func (f *Firewall) distinctPorts(ports []Port) (list []Port) {
 		}
 		atHost := results(onPorts, func(c *condition) bool { return c.hasNumber(uint32(p.Host.Port())) })
 		atContainer := results(onPorts, func(c *condition) bool { return c.hasNumber(uint32(p.Container.Port())) })
-		group := fmt.Sprintln(p.Protocol, p.Host.Addr(), byAddress[container], atHost, atContainer)
-		if !groups[group] {
-			groups[group] = true
-			list = append(list, p)
+		ofDocker := []string{places[netip.AddrPortFrom(container, 0)], places[netip.AddrPortFrom(container, p.Host.Port())], places[p.Container]}
+		key := fmt.Sprintln(p.Protocol, p.Host.Addr(), p.Open, byAddress[container], atHost, atContainer, ofDocker)
+		if _, known := positions[key]; !known {
+			positions[key] = len(groups)
+			groups = append(groups, nil)
 		}
+		groups[positions[key]] = append(groups[positions[key]], p)
+	}
+	return groups
+}
+
+func firstOfEach(groups [][]Port) (list []Port) {
+	for _, group := range groups {
+		list = append(list, group[0])
 	}
 	return list
 }

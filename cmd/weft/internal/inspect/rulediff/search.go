@@ -4,7 +4,7 @@ import "slices"
 
 const (
 	// mostSteps limits how many rules one comparison evaluates, and so the time that it takes.
-	mostSteps = 10_000_000
+	mostSteps = 30_000_000
 	// recordingSteps is how many evaluations of a rule take as long as recording one.
 	recordingSteps = 10
 )
@@ -85,7 +85,7 @@ func addWaypoints(known map[waypoint]bool, s candidate, t traces) (anyNew bool) 
 }
 
 // allVariants returns the variants for the administrator's rules that a sample meets. It leaves out those that would
-// only be dropped with both drivers.
+// only be dropped with both drivers, or sent to another server, as for the many services of Kubernetes.
 func (c *comparison) allVariants(s sample) (list []candidate) {
 	t := c.followBoth(s, walk{records: true})
 	withDocker, withWeft := t.docker.meetings(), t.weft.meetings()
@@ -98,10 +98,12 @@ func (c *comparison) allVariants(s sample) (list []candidate) {
 		}
 		_, metWithDocker := withDocker[v.meeting()]
 		_, metWithWeft := withWeft[v.meeting()]
-		alike := metWithDocker && metWithWeft && !v.base.nat && !c.tellsDriversApart(v.rule)
-		if alike && !v.matched && v.rule.verdict == drop {
+		sameWithBoth := metWithDocker && metWithWeft && !c.tellsDriversApart(v.rule)
+		endsElsewhere := v.rule.verdict == drop || v.base.hook == prerouting && !s.server.IsValid() && c.onlyDiverts(v.rule)
+		if sameWithBoth && !v.matched && endsElsewhere {
 			continue
 		}
+		alike := sameWithBoth && !v.base.nat
 		for _, variant := range c.variants(s, v) {
 			next := candidate{sample: variant, urgent: !alike || v.matched || len(v.rule.marks) > 0}
 			if !v.matched {
@@ -116,6 +118,13 @@ func (c *comparison) allVariants(s sample) (list []candidate) {
 		}
 	}
 	return list
+}
+
+// onlyDiverts reports whether a rule leads to DNAT, but to none into the network.
+func (c *comparison) onlyDiverts(r *rule) bool {
+	isDNAT := func(r *rule) bool { return r.verdict == dnat }
+	intoNetwork := func(r *rule) bool { return isDNAT(r) && c.network.contains(r.to.Addr()) }
+	return leadsTo([]*rule{r}, deepestJump, isDNAT) && !leadsTo([]*rule{r}, deepestJump, intoNetwork)
 }
 
 // tellsDriversApart reports whether a rule looks at a mark, or at the name of the bridge.

@@ -79,7 +79,7 @@ func (f *Firewall) packetsFor(fam family, r *rule) (list []packet) {
 	ports := map[field]uint16{srcPort: clientPort}
 	for _, c := range r.conditions {
 		switch {
-		case c.field.isLink():
+		case c.field.isLink() && len(c.words) > 0:
 			names = append(names, strings.TrimSuffix(c.words[0], "*"))
 		case c.field.isAddress():
 			addrs = append(addrs, c.someAddresses()...)

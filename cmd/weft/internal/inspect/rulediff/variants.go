@@ -29,6 +29,11 @@ func (c *comparison) variants(s sample, v *visit) (list []sample) {
 			return nil
 		}
 	}
+	if l, found := linkNamed(c.uplinks, s.link); found && v.matched && v.rule.verdict == route { // The table may have the LAN.
+		if neighbor, ok := neighborOn(l); ok {
+			list = append(list, s.withPeer(neighbor))
+		}
+	}
 	if v.matched {
 		return list
 	}
@@ -148,6 +153,7 @@ func (c *comparison) movePeer(s sample, addr netip.Addr) (changed sample, ok boo
 }
 
 // mayLeadToPeer reports whether the peer of a sample can be behind an interface. That need not exist: a VPN may be down.
+// Connections to other bridges are left out: those to Docker's are isolated, and the firewall decides about the others.
 func (c *comparison) mayLeadToPeer(s sample, name string) bool {
 	if _, found := linkNamed(c.otherBridges, name); found {
 		return !s.outgoing

@@ -22,7 +22,8 @@ type walk struct {
 	// addressOn returns the host's address on an interface, which masquerading takes.
 	addressOn func(link string) netip.Addr
 	// records makes it keep all visits. Otherwise, it keeps only those of rules that match.
-	records bool
+	records  bool
+	outgoing bool // whether a container has opened the connection
 
 	visits     []visit
 	steps      int
@@ -75,7 +76,12 @@ func (w *walk) runBaseChain(c *chain, p *packet) {
 	w.dropped = c.policy
 }
 
-func (w *walk) isIgnored(r *rule) bool { return w.ignores != nil && w.ignores(r) }
+// isIgnored also holds for Docker's rules against direct access, if a container has opened the connection. They drop the
+// replies where it has no NAT. That weft lets these pass is harmless: the requests leave with Docker too.
+func (w *walk) isIgnored(r *rule) bool {
+	dropsDirectAccess := r.owner == docker && w.base.priority < conntrackPriority
+	return w.outgoing && dropsDirectAccess || w.ignores != nil && w.ignores(r)
+}
 
 // runChain reports whether a rule has ended the packet's way through the base chain.
 func (w *walk) runChain(c *chain, p *packet) (ended bool) {
@@ -138,7 +144,7 @@ func (w *walk) apply(r *rule, p *packet) (ended bool) {
 	case masquerade:
 		p.source = netip.AddrPortFrom(w.addressOn(p.out), p.src.Port())
 	case route:
-		w.routed[p.stage] = r
+		return w.lookUpRoute(r, p)
 	case notrack:
 		p.untracked = true
 		return false

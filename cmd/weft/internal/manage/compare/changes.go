@@ -5,30 +5,53 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// OpensPrefix begins the line of a change that opens something.
-const OpensPrefix = "Opens: "
+// Effect says what a change does to the paths of containers. It begins the line of the change.
+type Effect string
+
+// Only a person at a terminal can agree to a change that is not harmless.
+const (
+	Harmless  Effect = "Changes: "
+	Opens     Effect = "Opens: "     // Traffic may pass that did not before.
+	Closes    Effect = "Closes: "    // Traffic may no longer pass, or not from the same address.
+	Unchecked Effect = "Unchecked: " // The comparison has no result.
+)
+
+// effectOf returns the effect of a change that may do both.
+func effectOf(opens, closes bool) Effect {
+	switch {
+	case opens:
+		return Opens
+	case closes:
+		return Closes
+	}
+	return Harmless
+}
+
+// Begins reports whether a line of a plan has this effect.
+func (e Effect) Begins(line string) bool { return strings.HasPrefix(line, string(e)) }
+
+// NeedsConsent reports whether a line of a plan keeps --yes from moving.
+func NeedsConsent(line string) bool {
+	return Opens.Begins(line) || Closes.Begins(line) || Unchecked.Begins(line)
+}
 
 // Change is a difference between the states before and after the move.
 type Change struct {
 	Subject string // what differs; a prediction and a later observation of the same change share it
 	Text    string
-	Opens   bool // whether traffic may pass that did not before
+	Effect  Effect
 }
 
-// id identifies a change. Agreeing to a harmless one does not cover an opening of the same subject.
-func (c Change) id() string { return Change{Text: c.Subject, Opens: c.Opens}.String() }
+// id identifies a change in journals. Agreeing to another effect does not cover an opening of the same subject.
+func (c Change) id() string { return string(effectOf(c.Effect == Opens, false)) + c.Subject }
 
 // String returns the line that the user reads.
-func (c Change) String() string {
-	if c.Opens {
-		return OpensPrefix + c.Text
-	}
-	return "Changes: " + c.Text
-}
+func (c Change) String() string { return string(c.Effect) + c.Text }
 
 // networkChanges returns the changes that follow from the settings of the networks, predicted or real.
 func (sc Scope) networkChanges(before, after Networks) (list []Change) {
@@ -48,7 +71,7 @@ func (sc Scope) networkChanges(before, after Networks) (list []Change) {
 
 func routeChange(service, old, now string, opens bool) Change {
 	text := fmt.Sprintf("the default route of %s leads through %s instead of %s", service, cmp.Or(now, "no network"), cmp.Or(old, "no network"))
-	return Change{"route " + service, text, opens}
+	return Change{"route " + service, text, effectOf(opens, now == "")}
 }
 
 // mtuChanges predicts the MTUs that differ. Without the option, Docker's bridge has 1500, and weft's follows the host.
@@ -81,5 +104,5 @@ func (sc Scope) mtuChanges(ctx context.Context, before, after Networks) (list []
 }
 
 func mtuChange(network string, old, now any) Change {
-	return Change{Subject: "mtu " + network, Text: fmt.Sprintf("the MTU of %s is %v instead of %v", network, now, old)}
+	return Change{Subject: "mtu " + network, Text: fmt.Sprintf("the MTU of %s is %v instead of %v", network, now, old), Effect: Harmless}
 }

@@ -11,7 +11,6 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -90,25 +89,6 @@ func TestOlderDockerKnowsPortsOnlyThroughTheGatewayNetwork(t *testing.T) {
 		after[c.moved] = Network{Driver: "weft"}
 		if got := (Scope{Services: []Service{web}}).unknownPorts(before, after, c.major); len(got) != c.want {
 			t.Errorf("%+v: got %q", c, got)
-		}
-	}
-}
-
-func TestRoutingRuleBelowThatOfVPNOpensPublishedPorts(t *testing.T) {
-	const confining = "100:\tfrom 172.18.0.0/16 lookup 100 proto unspec\n"
-	c := mustContainer(t, "{Name: web, HostConfig: {PortBindings: {80/tcp: [{}]}}, NetworkSettings: {Networks: {app: {}}}}")
-	old := Network{Driver: "bridge"}
-	old.IPAM.Config = []Pool{{Subnet: "172.18.0.0/16"}}
-	for rules, want := range map[string]int{
-		confining + "5270:\tfrom all lookup 52\n":                0,
-		"9:\tfrom all fwmark 0x1 lookup 52\n" + confining:        0,
-		"9:\tfrom all lookup 52\n" + confining:                   1,
-		"9:\tnot from all fwmark 0xca6c lookup 52\n" + confining: 1,
-	} {
-		scope := Scope{Services: []Service{ServiceOf(c)}}
-		scope.Rules.List = hostrules.ParseRoutingRules("-4", rules)
-		if got := scope.skippedRules([]engine.Container{c}, Networks{"app": old}, Networks{"app": {Driver: "weft"}}); len(got) != want {
-			t.Errorf("%sgot %v", rules, got)
 		}
 	}
 }

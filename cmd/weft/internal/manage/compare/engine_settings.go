@@ -18,22 +18,22 @@ func (sc Scope) engineChanges(containers []engine.Container, before, after Netwo
 		if before[name].Driver != "bridge" || n.Egress() != "driver" {
 			continue
 		}
-		add := func(opens bool, setting, effect string) {
-			text := fmt.Sprintf("%s does not follow Docker's %s, so %s", name, setting, effect)
-			list = append(list, Change{text, text, opens})
+		add := func(effect Effect, setting, result string) {
+			text := fmt.Sprintf("%s does not follow Docker's %s, so %s", name, setting, result)
+			list = append(list, Change{text, text, effect})
 		}
 		unfiltered := e.IPTables.Off || e.IP6Tables.Off && n.EnableIPv6
 		if unfiltered && (n.reachesOutside() || !n.Enabled(record.OptionHostFirewall, false)) {
-			add(true, "iptables=false or ip6tables=false", "weft masquerades, and ports bypass the host's firewall; --egress engine avoids that")
+			add(Opens, "iptables=false or ip6tables=false", "weft masquerades, and ports bypass the host's firewall; --egress engine avoids that")
 		}
 		if e.IPForward.Off {
-			add(!hostForwards(), "ip-forward=false", "weft turns forwarding on")
+			add(effectOf(!hostForwards(), false), "ip-forward=false", "weft turns forwarding on")
 		}
 		if e.UserlandProxy.Off && !n.EnableIPv6 && n.Options[plugin.OptionHostBinding] == "" && hostHasIPv6() && sc.hasUnobservedPorts(containers, name, after) {
-			add(true, "userland-proxy=false", "its ports answer on IPv6 too; write 0.0.0.0 before each port")
+			add(Opens, "userland-proxy=false", "its ports answer on IPv6 too; write 0.0.0.0 before each port")
 		}
 		if e.AllowDirectRouting || e.AcceptMark != "" {
-			add(false, "allow-direct-routing or bridge-accept-fwmark", "other hosts no longer reach the containers' own addresses")
+			add(Closes, "allow-direct-routing or bridge-accept-fwmark", "other hosts no longer reach the containers' own addresses")
 		}
 	}
 	return list

@@ -42,7 +42,7 @@ func (sc Scope) hostRouteChanges(ctx context.Context, b *Baseline, containers []
 	for _, r := range b.HostRoutes {
 		what := fmt.Sprintf("this host loses its route to %s with the bridge of %s", r.To, r.Network)
 		text := what + r.dynamicGateways() + "; afterwards, type as root: " + r.command(after[r.Network])
-		list = append(list, Change{Subject: what, Text: text})
+		list = append(list, Change{what, text, Closes})
 	}
 	return list
 }

@@ -64,5 +64,5 @@ func (sc Scope) numberedInterfaces(before, after Networks) ([]Change, error) {
 
 func interfaceChange(service, network, old, now string) Change {
 	what := fmt.Sprintf("the interface of %s on %s", service, network)
-	return Change{Subject: what, Text: fmt.Sprintf("%s is named %s instead of %s", what, now, old)}
+	return Change{Subject: what, Text: fmt.Sprintf("%s is named %s instead of %s", what, now, old), Effect: Harmless}
 }

@@ -30,9 +30,9 @@ var comparedOptions = []string{
 func shortOption(option string) string { return option[strings.LastIndex(option, ".")+1:] }
 
 func settingChanges(name string, old, now Network) (list []Change) {
-	add := func(opens bool, format string, args ...any) {
+	add := func(effect Effect, format string, args ...any) {
 		text := name + " " + fmt.Sprintf(format, args...)
-		list = append(list, Change{text, text, opens})
+		list = append(list, Change{text, text, effect})
 	}
 	for _, option := range comparedOptions {
 		from := cmp.Or(old.Options[option], optionDefaults[option], "none")
@@ -41,7 +41,7 @@ func settingChanges(name string, old, now Network) (list []Change) {
 			continue
 		}
 		text := fmt.Sprintf("%s has %s=%s instead of %s", name, shortOption(option), to, from)
-		c := Change{text, text, optionOpens(option, old, now)}
+		c := Change{text, text, effectOf(optionOpens(option, old, now), optionOpens(option, now, old))}
 		if now.mayInherit(option) {
 			c.Text = possibleLoss(name, option, from)
 		}
@@ -49,23 +49,23 @@ func settingChanges(name string, old, now Network) (list []Change) {
 	}
 	for _, o := range optionspec.NetworkOptions {
 		if o.Restricts && now.BuiltIn() && old.Options[o.Name] != "" {
-			add(true, "loses %s=%s", o.Name, old.Options[o.Name])
+			add(Opens, "loses %s=%s", o.Name, old.Options[o.Name])
 		}
 	}
 	if now.BuiltIn() && old.allowLimitsEgress() {
-		add(true, "loses the egress_policy=none that allow=%s implies", old.Options["allow"])
+		add(Opens, "loses the egress_policy=none that allow=%s implies", old.Options["allow"])
 	}
 	if !old.BuiltIn() && old.Options["egress"] == "none" && now.Egress() != "none" {
-		add(true, "loses egress=none")
+		add(Opens, "loses egress=none")
 	}
 	if old.Internal != now.Internal {
-		add(old.Internal, "has internal: %t", now.Internal)
+		add(effectOf(old.Internal, now.Internal), "has internal: %t", now.Internal)
 	}
 	if old.EnableIPv6 != now.EnableIPv6 {
-		add(now.EnableIPv6 && !now.Internal, "has enable_ipv6: %t", now.EnableIPv6)
+		add(effectOf(now.EnableIPv6 && !now.Internal, old.EnableIPv6), "has enable_ipv6: %t", now.EnableIPv6)
 	}
 	if lost := old.egressSettings(); now.Egress() == "engine" && len(lost) > 0 {
-		add(!old.reachesOutside(), "loses %s with egress=engine; --egress driver avoids that", strings.Join(lost, ", "))
+		add(effectOf(!old.reachesOutside(), false), "loses %s with egress=engine; --egress driver avoids that", strings.Join(lost, ", "))
 	}
 	return list
 }

@@ -80,19 +80,6 @@ func (c member) requestedPorts() engine.PortMap {
 	return ports
 }
 
-// publishesBeyondLoopback reports whether other machines can reach a port that the container publishes through a network.
-func (c member) publishesBeyondLoopback(n Network) bool {
-	for _, bindings := range c.requestedPorts() {
-		for _, b := range bindings {
-			addr, err := netip.ParseAddr(cmp.Or(b.HostIP, n.Options[plugin.OptionHostBinding]))
-			if err != nil || !addr.IsLoopback() {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // predictPorts compares the addresses at which ports listen now with those that weft will use.
 func (sc Scope) predictPorts(baseline Baseline, containers []engine.Container, after Networks) (list []Change) {
 	before := baseline.Networks
@@ -134,7 +121,7 @@ func portChanges(service string, old, now listeners) (list []Change) {
 	unreachable := func(addr string) bool { return addr == "::" && !hasIPv6 }
 	all := slices.Concat(sortedKeys(old), sortedKeys(now))
 	slices.Sort(all)
-	ports, opens := map[string][]string{}, map[string]bool{}
+	ports, effects := map[string][]string{}, map[string]Effect{}
 	for _, port := range slices.Compact(all) {
 		from := slices.DeleteFunc(slices.Clone(old[port]), unreachable)
 		to := slices.DeleteFunc(slices.Clone(now[port]), unreachable)
@@ -143,11 +130,13 @@ func portChanges(service string, old, now listeners) (list []Change) {
 		}
 		how := fmt.Sprintf("at %s instead of %s", addressList(to), addressList(from))
 		ports[how] = append(ports[how], port)
-		opens[how] = slices.ContainsFunc(to, func(addr string) bool { return !listensAt(from, addr) })
+		gains := slices.ContainsFunc(to, func(addr string) bool { return !listensAt(from, addr) })
+		loses := slices.ContainsFunc(from, func(addr string) bool { return !listensAt(to, addr) })
+		effects[how] = effectOf(gains, loses)
 	}
 	for _, how := range sortedKeys(ports) {
 		text := fmt.Sprintf("%s publishes %s %s", service, strings.Join(ports[how], ", "), how)
-		change := Change{text, text, opens[how]} // Journals store the subject, so only the text is reworded.
+		change := Change{text, text, effects[how]} // Journals store the subject, so only the text is reworded.
 		change.Text = strings.Replace(text, " instead of no address", ", and did not before", 1)
 		list = append(list, change)
 	}

@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -14,10 +15,8 @@ type Prediction struct {
 	Notes   []string // the lines that the user reads, with those of Changes
 }
 
-// Opens reports whether traffic may pass that did not before.
-func (p Prediction) Opens() bool {
-	return slices.ContainsFunc(p.Changes, func(c Change) bool { return c.Opens })
-}
+// NeedsConsent reports whether a path may change.
+func (p Prediction) NeedsConsent() bool { return slices.ContainsFunc(p.Notes, NeedsConsent) }
 
 // Predict records the present state in the baseline, and names what will differ from it.
 func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Container, before, after Networks) (Prediction, error) {
@@ -26,6 +25,7 @@ func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Co
 	}
 	b.Networks = before
 	p := Prediction{Changes: sc.ruleChanges(before, after)}
+	var explained []string                // the subjects of the lost rules that another line says more about
 	if len(sc.Moved(before, after)) > 0 { // A repair is meant to bring routes and ports back.
 		if b.Replicas == nil {
 			b.Replicas = sc.observe(ctx, containers, before)
@@ -35,27 +35,40 @@ func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Co
 		if err != nil {
 			return p, err
 		}
-		effects, notes := sc.ruleEffects(containers, before, after)
+		effects := sc.ruleEffects(containers, before, after, major)
+		explained = effects.explained
 		p.Changes = slices.Concat(sc.networkChanges(before, after), sc.mtuChanges(ctx, before, after), names,
-			sc.predictPorts(*b, containers, after), p.Changes, sc.skippedRules(containers, before, after),
-			effects, sc.engineChanges(containers, before, after))
-		p.Notes = append(sc.unknownPorts(before, after, major), notes...)
+			sc.predictPorts(*b, containers, after), p.Changes,
+			effects.changes, sc.engineChanges(containers, before, after))
+		p.Notes = append(sc.unknownPorts(before, after, major), effects.notes...)
 	}
 	p.Changes = append(p.Changes, sc.hostRouteChanges(ctx, b, containers, before, after)...)
 	for _, c := range p.Changes {
 		b.Announce(c)
-		if !slices.Contains(p.Notes, c.String()) { // Replicas have the same changes.
+		isListed := slices.Contains(p.Notes, c.String()) // Replicas have the same changes.
+		if !isListed && !slices.Contains(explained, c.Subject) {
 			p.Notes = append(p.Notes, c.String())
 		}
 	}
 	if sc.EngineErr != nil {
 		p.Notes = append(p.Notes, fmt.Sprintf("Warning: Docker may have settings that were not compared: %v", sc.EngineErr))
 	}
-	if sc.Rules.Unread != "" {
-		p.Notes = append(p.Notes, "Warning: the firewall was not read: "+sc.Rules.Unread+
-			". A port that a rule closes by the containers' addresses or bridges may open unnoticed.")
-	}
+	p.Notes = append(p.Notes, sc.unreadRules(before, after)...)
 	return p, nil
+}
+
+// unreadRules returns a line if rules may be missing. They decide about the paths of a bridge that moves, unless Docker
+// is rootless, and so has a network namespace of its own.
+func (sc Scope) unreadRules(before, after Networks) []string {
+	isBridge := func(name string) bool { return before[name].Mode() == "bridge" }
+	why := cmp.Or(sc.Rules.Unread, sc.Rules.Hidden)
+	switch {
+	case why != "" && !sc.Undo && !sc.Engine.Rootless && slices.ContainsFunc(sc.Moved(before, after), isBridge):
+		return []string{fmt.Sprintf("%sany port may open or close, because the firewall was not read: %s", Unchecked, why)}
+	case sc.Rules.Unread != "":
+		return []string{"Warning: the firewall was not read: " + why + ". A port that a rule closes by the containers' addresses or bridges may open unnoticed."}
+	}
+	return nil
 }
 
 // dockerVersion returns the engine's version. An unknown one is 0.0, which gets the warnings for old versions.

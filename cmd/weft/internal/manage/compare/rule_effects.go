@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
@@ -27,45 +26,66 @@ type ruleEffect struct {
 	advice, command string
 }
 
-// ruleEffects returns the host's rules that still match a network after the move, but have another effect. The notes
-// say what holds for all of their commands.
-func (sc Scope) ruleEffects(containers []engine.Container, before, after Networks) (list []Change, notes []string) {
-	var harmless, openings []ruleEffect
+// pathChanges has what the host's rules do differently after a move.
+type pathChanges struct {
+	changes   []Change
+	notes     []string // what holds for all of their commands
+	explained []string // the subjects of the lost rules that the changes name too
+}
+
+// firstWithoutDirectAccess is the first version of Docker that keeps other hosts from the containers' own addresses.
+const firstWithoutDirectAccess = 28
+
+// ruleEffects follows connections through the host's rules, and returns the paths that change.
+func (sc Scope) ruleEffects(containers []engine.Container, before, after Networks, dockerMajor int) (found pathChanges) {
+	var others, openings []ruleEffect
 	for _, name := range sc.Moved(before, after) {
-		result := sc.compareRules(name, containers, before, after)
-		lost := sc.lostRules(name, before[name], after)
+		n, compared := sc.withBothDrivers(name, containers, before, after)
+		if !compared {
+			continue
+		}
+		n.AllowsDirectAccess = dockerMajor < firstWithoutDirectAccess
+		result := rulediff.Parse(sc.Rules.Listings).Compare(n)
 		for _, d := range result.Differences {
-			e := sc.effectOf(name, d)
-			saysAsMuch := func(c Change) bool { return c.Subject == lostRuleSubject(d.Rule, name) && (c.Opens || !e.Opens) }
-			switch {
-			case slices.ContainsFunc(lost, saysAsMuch):
-			case e.Opens:
+			e := sc.describeDifference(name, d)
+			found.explained = append(found.explained, lostRuleSubject(d.Rule, name))
+			if e.Effect == Opens {
 				openings = append(openings, e)
-			default:
-				harmless = append(harmless, e)
+			} else {
+				others = append(others, e)
 			}
 		}
 		if result.Incomplete {
-			notes = append(notes, "Warning: the firewall has too many rules to try all of them with "+name+". Check its ports after the move.")
+			text := "ports of " + name + " may open or close, because the firewall has too many rules to try all of them"
+			others = append(others, ruleEffect{Change: Change{text, text, Unchecked}})
 		}
 	}
-	effects := append(harmless, openings...) // the order in which the plan shows them
+	effects := append(others, openings...) // the order in which the plan shows them
 	for i, e := range effects {
-		list = append(list, e.withRemedy(effects[i+1:]))
+		found.changes = append(found.changes, e.withRemedy(effects[i+1:]))
 	}
 	if slices.ContainsFunc(effects, func(e ruleEffect) bool { return e.command != "" }) {
-		notes = append(notes, "The commands for the firewall last until a reboot. Make the same changes in the script or file that your rules come from.")
+		found.notes = append(found.notes, "The commands for the firewall last until a reboot. Make the same changes in the script or file that your rules come from. "+
+			"A program such as a VPN writes its own rules anew at any time; for those, add --egress engine, with which Docker keeps publishing the ports.")
 	}
-	return list, notes
+	return found
 }
 
-func (sc Scope) effectOf(network string, d rulediff.Difference) ruleEffect {
+func (sc Scope) describeDifference(network string, d rulediff.Difference) ruleEffect {
 	if sc.Undo {
 		text := fmt.Sprintf("the rule `%s` has another effect on %s with Docker's driver than with weft", d.Rule, network)
-		return ruleEffect{Change: Change{text, text, d.Closes}}
+		return ruleEffect{Change: Change{text, text, effectOf(d.Closes, true)}}
 	}
-	text := fmt.Sprintf("the rule `%s` %s", d.Rule, d.Explain(network))
-	return ruleEffect{Change{text, text, d.Opens}, d.Advice, d.Command}
+	reason := d.Reason()
+	if d.Rule != "" {
+		reason = fmt.Sprintf("the rule `%s` %s", d.Rule, reason)
+	}
+	text := d.Effect(network, "would") + ", because " + reason
+	effect := effectOf(d.Opens, true)
+	if d.InDoubt {
+		effect = Unchecked
+	}
+	return ruleEffect{Change{text, text, effect}, d.Advice, d.Command}
 }
 
 // withRemedy adds the advice, and the command on a line of its own. A command that a later line has too is left to that.
@@ -86,9 +106,13 @@ func (e ruleEffect) withRemedy(later []ruleEffect) Change {
 // a note for each. It returns only those that the network lacks.
 func (sc Scope) SourceOptions(name string, containers []engine.Container, before, after Networks) (options map[string]string, notes []string) {
 	options = map[string]string{}
-	for _, d := range sc.compareRules(name, containers, before, after).Differences {
-		option, address, found := strings.Cut(d.Option, "=")
-		if found && after[name].Options[option] == "" {
+	n, compared := sc.withBothDrivers(name, containers, before, after)
+	if !compared {
+		return options, nil
+	}
+	for _, d := range rulediff.Parse(sc.Rules.Listings).SourceOptions(n) {
+		option, address, _ := strings.Cut(d.Option, "=")
+		if after[name].Options[option] == "" {
 			options[option] = address
 			notes = append(notes, fmt.Sprintf("%s gets %s=%s in place of the rule `%s`, which comes after weft's own NAT.", name, shortOption(option), address, d.Rule))
 		}
@@ -96,17 +120,17 @@ func (sc Scope) SourceOptions(name string, containers []engine.Container, before
 	return options, notes
 }
 
-// compareRules follows the connections of a bridge network through the host's rules, with both drivers.
-func (sc Scope) compareRules(name string, containers []engine.Container, before, after Networks) rulediff.Result {
+// withBothDrivers describes a bridge network for the comparison of its paths, if that applies to it.
+func (sc Scope) withBothDrivers(name string, containers []engine.Container, before, after Networks) (n rulediff.Network, compared bool) {
 	dockers, wefts := before[name], after[name]
 	if sc.Undo {
 		dockers, wefts = wefts, dockers
 	}
 	// With egress=engine, the packets pass a bridge of Docker's.
 	if dockers.Driver != "bridge" || wefts.BuiltIn() || wefts.Mode() != "bridge" || wefts.Egress() != "driver" {
-		return rulediff.Result{}
+		return n, false
 	}
-	n := rulediff.Network{
+	n = rulediff.Network{
 		Docker:  rulediff.Bridge{Name: dockers.BridgeName(), Options: dockers.Options},
 		Weft:    rulediff.Bridge{Name: wefts.BridgeName(), Options: wefts.Options},
 		Subnets: before[name].assumedSubnets(),
@@ -117,7 +141,17 @@ func (sc Scope) compareRules(name string, containers []engine.Container, before,
 			n.Ports = append(n.Ports, sc.portsOf(s, name, containers, before[name])...)
 		}
 	}
-	return rulediff.Parse(sc.Rules.Listings).Compare(n)
+	for _, c := range containers {
+		if e := c.Endpoint(name); dockers.hasRunning(e) {
+			n.Running = append(n.Running, e.IPv4, e.IPv6)
+		}
+	}
+	return n, true
+}
+
+// hasRunning reports whether an endpoint is in use on this network of Docker's, and not on a successor with its name.
+func (n Network) hasRunning(e engine.Endpoint) bool {
+	return n.BuiltIn() && e.ID != "" && e.Network == n.ID
 }
 
 // assumedSubnets returns a subnet for each IP family of the network.
@@ -139,12 +173,13 @@ func (sc Scope) portsOf(s Service, name string, containers []engine.Container, n
 		e := c.Endpoint(name)
 		addrs := n.containerAddresses(slices.Concat([]string{e.IPv4.String(), e.IPv6.String()}, s.Attachments[name].Addresses))
 		for _, port := range c.declaredPorts() {
-			list = append(list, port.expand(addrs, n)...)
+			like := rulediff.Port{Name: s.Name, Open: n.hasRunning(e)}
+			list = append(list, port.expand(like, addrs, n)...)
 		}
 	}
 	if len(members) == 0 {
 		for _, port := range s.Ports {
-			list = append(list, port.expand(n.containerAddresses(s.Attachments[name].Addresses), n)...)
+			list = append(list, port.expand(rulediff.Port{Name: s.Name}, n.containerAddresses(s.Attachments[name].Addresses), n)...)
 		}
 	}
 	return list
@@ -155,10 +190,11 @@ func (c member) declaredPorts() (list []DeclaredPort) {
 	requested := c.requestedPorts()
 	for _, key := range sortedKeys(requested) {
 		number, protocol, _ := strings.Cut(key, "/")
-		for _, b := range requested[key] {
-			if _, err := strconv.Atoi(b.HostPort); err != nil && len(c.Ports[key]) > 0 {
-				b.HostPort = c.Ports[key][0].HostPort
-			}
+		bindings := requested[key]
+		if len(c.Ports[key]) > 0 {
+			bindings = c.Ports[key]
+		}
+		for _, b := range bindings {
 			list = append(list, DeclaredPort{b.HostIP, b.HostPort, number, protocol})
 		}
 	}
@@ -179,8 +215,8 @@ func (n Network) containerAddresses(known []string) (list []netip.Addr) {
 	return list
 }
 
-// expand returns each single port for each address of a container.
-func (p DeclaredPort) expand(addrs []netip.Addr, n Network) (list []rulediff.Port) {
+// expand returns each single port for each address of a container. like has their other fields.
+func (p DeclaredPort) expand(like rulediff.Port, addrs []netip.Addr, n Network) (list []rulediff.Port) {
 	hostAddr, _ := netip.ParseAddr(strings.Trim(cmp.Or(p.HostIP, n.Options[plugin.OptionHostBinding]), "[]")) // None means all.
 	if p.HostIP == "" && hostAddr.IsUnspecified() {
 		hostAddr = netip.Addr{}
@@ -190,11 +226,11 @@ func (p DeclaredPort) expand(addrs []netip.Addr, n Network) (list []rulediff.Por
 	first, last := portRange(p.Container)
 	for offset := range last - first + 1 {
 		for _, addr := range addrs {
-			list = append(list, rulediff.Port{
-				Protocol:  cmp.Or(p.Protocol, "tcp"),
-				Host:      netip.AddrPortFrom(hostAddr, hostPort+offset),
-				Container: netip.AddrPortFrom(addr, first+offset),
-			})
+			port := like
+			port.Protocol = cmp.Or(p.Protocol, "tcp")
+			port.Host = netip.AddrPortFrom(hostAddr, hostPort+offset)
+			port.Container = netip.AddrPortFrom(addr, first+offset)
+			list = append(list, port)
 		}
 	}
 	return list

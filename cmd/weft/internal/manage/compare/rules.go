@@ -7,7 +7,6 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/engine"
 )
 
 // ruleChanges returns the firewall and routing rules that stop matching the containers' packets.
@@ -33,7 +32,7 @@ func (sc Scope) lostRules(name string, old Network, after Networks) (list []Chan
 		}
 		if remedy != "" {
 			what := lostRuleSubject(r.Text, name)
-			list = append(list, Change{what, what + "; " + remedy, opens})
+			list = append(list, Change{what, what + "; " + remedy, effectOf(opens, true)})
 		}
 	}
 	return list
@@ -41,28 +40,6 @@ func (sc Scope) lostRules(name string, old Network, after Networks) (list []Chan
 
 func lostRuleSubject(rule, network string) string {
 	return fmt.Sprintf("the rule `%s` stops matching %s", rule, network)
-}
-
-// skippedRules returns the routing rules that select a network, but will not apply to its published ports.
-func (sc Scope) skippedRules(containers []engine.Container, before, after Networks) (list []Change) {
-	for _, c := range sc.members(containers) {
-		name := c.service.GatewayNetwork(after)
-		old, now := before[name], after[name]
-		if old.Driver != "bridge" || now.BuiltIn() || !c.publishesBeyondLoopback(now) {
-			continue
-		}
-		for _, r := range sc.Rules.List {
-			confines := func(m hostrules.Match) bool {
-				selects := m.HasInterface(old.BridgeName()) || slices.ContainsFunc(old.Subnets(), m.Prefix.Overlaps)
-				return selects && !m.Negated && r.OpensWithout(m)
-			}
-			if r.SkippedByPorts && slices.ContainsFunc(r.Matches, confines) {
-				what := fmt.Sprintf("the published ports of %s answer in spite of the rule `%s`", c.service.Name, r.Text)
-				list = append(list, Change{what, what + "; if they must not, publish them on 127.0.0.1", true})
-			}
-		}
-	}
-	return list
 }
 
 // matchRemedy returns what keeps the rule's match number i working, or "" if the move does not affect it.

@@ -23,7 +23,7 @@ type Scope struct {
 	// Identify returns a key that a container keeps when it is recreated, and the name of its service. If it is nil,
 	// both are the container's name.
 	Identify func(engine.Container) (replica, service string)
-	Undo     bool          // whether the networks move back to Docker's drivers, which no opening prevents
+	Undo     bool          // whether the networks move back to Docker's drivers, which no difference prevents
 	Wait     time.Duration // how long names and ports may take to work again
 
 	Docker    docker.Client

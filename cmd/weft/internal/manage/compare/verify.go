@@ -16,7 +16,8 @@ type Result struct {
 	healthPending bool // whether the wait ended before a health check had a result
 }
 
-// Compare finds the changes that were not announced. If one opens something, a move to weft fails.
+// Compare finds the changes that were not announced. A move to weft fails if one opens a path, or if the
+// networks close one. A container that is still starting may lack ports and routes, so the probes decide about those.
 func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 	if b.Networks == nil {
 		return Result{Closed: true}, nil
@@ -30,6 +31,8 @@ func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 		return r, err
 	}
 	list := slices.Concat(sc.networkChanges(b.Networks, networks), sc.ruleChanges(b.Networks, networks))
+	closes := func(c Change) bool { return c.Effect == Closes && !slices.Contains(b.Announced, c.id()) }
+	closing := slices.IndexFunc(list, closes)
 	observed := sc.observe(ctx, containers, networks)
 	for _, c := range sc.members(containers) {
 		if now, found := observed[c.replica]; found {
@@ -41,7 +44,7 @@ func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 	for _, c := range list {
 		switch {
 		case slices.Contains(b.Announced, c.id()):
-		case c.Opens && !sc.Undo:
+		case c.Effect == Opens && !sc.Undo:
 			opened = append(opened, c.Text)
 		case !slices.Contains(r.Unannounced, c.String()):
 			r.Unannounced = append(r.Unannounced, c.String())
@@ -51,6 +54,9 @@ func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 		return r, fmt.Errorf("the move opened what was closed: %s; set the earlier value explicitly, and try again", strings.Join(slices.Compact(opened), "; "))
 	}
 	r.Closed = true
+	if closing >= 0 && !sc.Undo {
+		return r, fmt.Errorf("the move closed what was open: %s", list[closing].Text)
+	}
 	return r, nil
 }
 
@@ -78,7 +84,7 @@ func (sc Scope) VerifyAfter(ctx context.Context, b Baseline, await func(context.
 // Openings returns what the networks open beyond the announced changes. It needs no running container.
 func (sc Scope) Openings(b Baseline, now Networks) (opened []string) {
 	for _, c := range slices.Concat(sc.networkChanges(b.Networks, now), sc.ruleChanges(b.Networks, now)) {
-		if c.Opens && !slices.Contains(b.Announced, c.id()) {
+		if c.Effect == Opens && !slices.Contains(b.Announced, c.id()) {
 			opened = append(opened, c.Text)
 		}
 	}

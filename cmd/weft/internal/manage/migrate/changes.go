@@ -5,10 +5,10 @@ import (
 	"slices"
 )
 
-// Opens reports whether the move to weft may open something, so that a person has to agree. The way back is never
+// NeedsConsent reports whether the move to weft may change a path, so that a person has to agree. The way back is never
 // refused, and neither is the end of a move that has stopped the project already.
-func (p *Plan) Opens() bool {
-	return !p.options.Undo && p.prediction.Opens()
+func (p *Plan) NeedsConsent() bool {
+	return !p.options.Undo && p.prediction.NeedsConsent()
 }
 
 // predictChanges records the project's present state, and names what will differ from it.
@@ -29,7 +29,7 @@ func (p *Plan) predictChanges(ctx context.Context) (err error) {
 	return err
 }
 
-// compareWithBaseline returns an error if the move to weft has opened something that was not announced.
+// compareWithBaseline returns an error if the move to weft has changed a path that was not announced.
 func (p *Plan) compareWithBaseline(ctx context.Context) error {
 	_, err := p.config.scope(p.options, p.rules).Compare(ctx, p.baseline)
 	return err

@@ -61,7 +61,7 @@ func TestUndoNamesOpeningsButIsNotRefused(t *testing.T) {
 	p.networks["shop_default"] = n
 	p.options = Options{Undo: true}
 	wantPlanned(t, p, "Opens: shop_default loses policy=closed")
-	if p.Opens() {
+	if p.NeedsConsent() {
 		t.Error("the way back is refused")
 	}
 }

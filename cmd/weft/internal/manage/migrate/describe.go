@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 )
 
-// Describe returns the lines that the user reads before agreeing. Openings come last, next to the question.
+// Describe returns the lines that the user reads before agreeing. Changes of paths come last, next to the question.
 func (p *Plan) Describe() []string {
 	lines := p.describeNetworks()
 	lines = append(lines, p.describeEdits()...)
@@ -22,15 +22,15 @@ func (p *Plan) Describe() []string {
 	if p.addsList() {
 		lines = append(lines, fmt.Sprintf("Your Compose files stay as they are. A new line in %s makes Compose read %s too, when it runs in that directory.", p.files.dotEnv, p.files.override))
 	}
-	var openings []string
+	var pathChanges []string
 	for _, note := range p.notes {
-		if strings.HasPrefix(note, compare.OpensPrefix) {
-			openings = append(openings, note)
+		if compare.NeedsConsent(note) {
+			pathChanges = append(pathChanges, note)
 		} else {
 			lines = append(lines, note)
 		}
 	}
-	return slices.Concat(lines, p.skippedOverrideWarning(), p.laterFilesWarning(), p.missedDefaultsWarning(), p.describeContainers(), openings)
+	return slices.Concat(lines, p.skippedOverrideWarning(), p.laterFilesWarning(), p.missedDefaultsWarning(), p.describeContainers(), pathChanges)
 }
 
 // describeNetworks names the networks that get another driver, and those that are only repaired.

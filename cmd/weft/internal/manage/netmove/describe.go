@@ -18,10 +18,14 @@ func (p *Plan) notef(format string, args ...any) {
 	p.notes = append(p.notes, fmt.Sprintf(format, args...))
 }
 
-func isOpening(note string) bool { return strings.HasPrefix(note, compare.OpensPrefix) }
-
-// Opens reports whether a move to weft may open something, so that a person has to agree.
-func (p *Plan) Opens() bool { return !p.options.Undo && slices.ContainsFunc(p.notes, isOpening) }
+// NeedsConsent reports whether a move to weft may change a path, so that a person has to agree. Only an opening counts in
+// an update, which closes what the user has typed, and in a repeated run, whose containers may be down.
+func (p *Plan) NeedsConsent() bool {
+	if p.Updates() || p.resumed {
+		return !p.options.Undo && slices.ContainsFunc(p.notes, compare.Opens.Begins)
+	}
+	return !p.options.Undo && slices.ContainsFunc(p.notes, compare.NeedsConsent)
+}
 
 // Verb returns "move" or "update".
 func (p *Plan) Verb() string {
@@ -31,7 +35,7 @@ func (p *Plan) Verb() string {
 	return "move"
 }
 
-// Describe returns the lines that the user reads before agreeing. Openings come last, next to the question.
+// Describe returns the lines that the user reads before agreeing. Changes of paths come last, next to the question.
 func (p *Plan) Describe() []string {
 	if p.unchanged {
 		return []string{fmt.Sprintf("Nothing to do: the network %s has these settings already.", p.name())}
@@ -49,7 +53,7 @@ func (p *Plan) Describe() []string {
 	if names := p.move.running(); len(names) > 0 {
 		lines = append(lines, "Containers to restart: "+strings.Join(names, ", "))
 	}
-	var stopped, openings []string
+	var stopped, pathChanges []string
 	for _, m := range p.move.Members {
 		if !m.Running {
 			stopped = append(stopped, m.Name)
@@ -59,13 +63,13 @@ func (p *Plan) Describe() []string {
 		lines = append(lines, "Containers that stay stopped: "+strings.Join(stopped, ", "))
 	}
 	for _, note := range p.notes {
-		if isOpening(note) {
-			openings = append(openings, note)
+		if compare.NeedsConsent(note) {
+			pathChanges = append(pathChanges, note)
 		} else {
 			lines = append(lines, note)
 		}
 	}
-	return slices.Concat(lines, p.stopped.Notes, openings)
+	return slices.Concat(lines, p.stopped.Notes, pathChanges)
 }
 
 func (p *Plan) destination() network {
@@ -152,10 +156,10 @@ func (p *Plan) noteLostState(ctx context.Context) {
 			continue
 		}
 		if n.PolicyByCommand {
-			p.notef("%s%s loses the policy of weft policy set", compare.OpensPrefix, p.name())
+			p.notef("%s%s loses the policy of weft policy set", compare.Opens, p.name())
 		}
 		for _, container := range slices.Sorted(maps.Keys(n.Remembered)) {
-			p.notef("Changes: %s loses its ports of weft publish", container)
+			p.notef("%s%s loses its ports of weft publish", compare.Closes, container)
 		}
 	}
 }

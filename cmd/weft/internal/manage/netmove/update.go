@@ -111,7 +111,7 @@ func (p *Plan) applyChanges() error {
 			from.Name, p.options.Sudo+steps.Line("weft expose", from.Name, "--remove"))
 	}
 	if from.compared().HasPolicy() && from.compared().Egress() != "engine" && p.move.To.compared().Egress() == "engine" {
-		p.notef("%swith egress=engine, the policy of %s covers neither published ports nor traffic to the outside", compare.OpensPrefix, from.Name)
+		p.notef("%swith egress=engine, the policy of %s covers neither published ports nor traffic to the outside", compare.Opens, from.Name)
 	}
 	err := p.move.To.checkOptions()
 	if err == nil {
@@ -214,7 +214,7 @@ func (p *Plan) noteDrains(ctx context.Context) error {
 		}
 		if slices.ContainsFunc(endpoints, isDrained) {
 			p.notef("%s%s is drained, and the restart announces it to the routers again; to keep it out, first type: %s",
-				compare.OpensPrefix, c.Name, steps.Line("docker stop", c.Name))
+				compare.Opens, c.Name, steps.Line("docker stop", c.Name))
 		}
 	}
 	return nil
@@ -230,7 +230,7 @@ func (p *Plan) keepBridgeName() {
 		return
 	}
 	if from.Mode() != record.ModeBridge {
-		p.notef("%sthe host's rules for %s stop matching, because that interface gets another name", compare.OpensPrefix, name)
+		p.notef("%sthe host's rules for %s stop matching, because that interface gets another name", compare.Opens, name)
 		return
 	}
 	p.move.From.Options[record.OptionBridgeName] = name

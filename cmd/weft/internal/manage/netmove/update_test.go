@@ -128,7 +128,7 @@ func TestUpdateAsksBeforeTrafficLeavesPolicy(t *testing.T) {
 		{`"policy":"open"`, `"egress":"engine"`, false},
 	} {
 		p := updateOf(t, c.options, "", c.changes)
-		if err := p.applyChanges(); err != nil || p.Opens() != c.opens {
+		if err := p.applyChanges(); err != nil || p.NeedsConsent() != c.opens {
 			t.Errorf("%+v: got %q, %v", c, p.notes, err)
 		}
 	}
