@@ -115,7 +115,7 @@ func TestChangedPathOfRunningNetworkIsFound(t *testing.T) {
 			[]string{"the containers of shop would lose access to the outside", `nft 'insert rule inet mine guard handle 7 iifname "wfb*" accept'`},
 		},
 		"a VPN that admits exactly its mark": {
-			host{"mangle": "-A PREROUTING -i wt0" + setMark, "nft": forwardChain("meta mark 0x00000001 accept", `iifname "wt0" drop`)},
+			host{"mangle": "-A PREROUTING -i wt0" + setMark, "nft": forwardChain("meta mark 0x00000001 accept", "ct state established accept", `iifname "wt0" drop`)},
 			[]string{"opens=false", "machines behind wt0 would lose access to web at port 8080 and db at port 5432"},
 		},
 	} {

@@ -35,7 +35,9 @@ func (c *comparison) trySamples() (complete bool) {
 		t := c.followBoth(next.sample, walk{})
 		c.noteDockersPath(next.sample, t.docker)
 		c.judge(next.sample, t)
-		if !addWaypoints(known, next, t) {
+		// Kubernetes has rules for each pod. Where these treat both drivers alike, one sample for each is enough.
+		isOneOfManyGuests := !next.urgent && guestBridge.MatchString(next.link) && next.aim != nil && next.aim.jumpTo != nil
+		if isOneOfManyGuests || !addWaypoints(known, next, t) {
 			continue
 		}
 		for _, variant := range c.allVariants(next.sample) {
