@@ -51,7 +51,7 @@ func TestMigrateKeepsTheHostsRulesInEffect(t *testing.T) {
 		t.Helper()
 		plan := u.isRefused("weft migrate")
 		commands := printedRuleCommand.FindAllStringSubmatch(plan, -1)
-		if strings.Count(plan, "\nOpens: the rule") != wantLines || len(commands) != wantLines {
+		if strings.Count(plan, "\nOpens: ") != wantLines || len(commands) != wantLines {
 			t.Fatalf("want %d lines Opens: with a command, got:\n%s", wantLines, plan)
 		}
 		for _, command := range commands {

@@ -115,9 +115,9 @@ func TestIptablesRulesThatStopMatchingAreNamed(t *testing.T) {
 		"-d 172.18.0.2/32 -j DROP":                             {"Opens: the rule `iptables -A DOCKER-USER -d 172.18.0.2/32 -j DROP`"},
 		"-j RETURN\n-A DOCKER -d 172.18.0.2/32 -j DROP":        {"Opens: the rule `iptables -A DOCKER -d"},
 		"-o br-+ -j MINE":                                      {"Opens:", "wfb+ (nft: wfb*)"},
-		"-o br-0123456789ab -j ACCEPT":                         {"Changes:", "!Opens"},
+		"-o br-0123456789ab -j ACCEPT":                         {"Closes:", "!Opens"},
 		"! -o br-+ -g TRUSTED":                                 {"Opens:"},
-		"! -o br-+ -j DROP":                                    {"Changes:", "!Opens"},
+		"! -o br-+ -j DROP":                                    {"Closes:", "!Opens"},
 		"! -o br-+ -j RETURN":                                  {"Opens:"},
 		"-m iprange --dst-range 172.18.0.2-172.18.0.9 -j DROP": {"Opens:"},
 		`-m comment --comment "not 172.18.0.2" -j DROP`:        {"!rule"},
@@ -136,7 +136,7 @@ func TestNftablesRulesThatStopMatchingAreNamed(t *testing.T) {
 		`oifname { "br-*", "wfb*" } drop`:             "!rule",
 		`iifname "wfb*" oifname "br-*" drop`:          "Opens:",
 		`ip daddr != { 10.0.0.1, 172.18.0.2 } accept`: "Opens:",
-		`ip daddr 172.18.0.2 accept`:                  "Changes:",
+		`ip daddr 172.18.0.2 accept`:                  "Closes:",
 		`elements = { 10.0.0.1, 172.18.0.2 }`:         "Opens:",
 	}) {
 		p := livePlan(t, plainProject, nil)
@@ -197,8 +197,8 @@ func TestRuleInDockersChainOpensThePortsOfAProjectThatIsDown(t *testing.T) {
 	const saved = "*filter\n:FORWARD DROP [0:0]\n:DOCKER - [0:0]\n:DOCKER-USER - [0:0]\n" +
 		"-A FORWARD -j DOCKER-USER\n-A DOCKER -p udp -m udp --dport 53 -j DROP\n"
 	for ports, want := range (texts{
-		"{published: 5353, target: 53, protocol: udp}":                     "Opens: the rule `iptables -A DOCKER -p udp",
-		"'5350-5359:50-59/udp'":                                            "ports of shop_default, such as 5353/udp",
+		"{published: 5353, target: 53, protocol: udp}":                     "Opens: strangers would reach web at port 5353/udp, because the rule `iptables -A DOCKER -p udp",
+		"'5350-5359:50-59/udp'":                                            "web at port 5353/udp, because",
 		"{published: 5353, target: 53, protocol: tcp}":                     "!rule",
 		"{host_ip: 127.0.0.1, published: 5353, target: 53, protocol: udp}": "!rule",
 	}) {
@@ -206,5 +206,29 @@ func TestRuleInDockersChainOpensThePortsOfAProjectThatIsDown(t *testing.T) {
 		p.networks = nil
 		p.rules.Iptables = []hostrules.IptablesListing{{Program: "iptables", Text: saved}}
 		wantPlanned(t, p, want)
+	}
+}
+
+func TestOnlyMoveThatChangesNoPathNeedsNoConsent(t *testing.T) {
+	const asRoot = "that needs root"
+	for name, c := range map[string]struct {
+		arrange func(*Plan)
+		want    string
+	}{
+		"no rule":            {func(*Plan) {}, ""},
+		"unread rules":       {func(p *Plan) { p.rules.Unread = asRoot }, "Unchecked: any port may open or close"},
+		"hidden rules":       {func(p *Plan) { p.rules.Hidden = "the program nft is not installed" }, "Unchecked: any port may open or close"},
+		"rootless Docker":    {func(p *Plan) { p.rules.Unread, p.options.Engine.Rootless = asRoot, true }, ""},
+		"a path that closes": {func(p *Plan) { p.options.Engine.AllowDirectRouting = true }, "Closes: shop_default does not follow"},
+	} {
+		p := livePlan(t, plainProject, nil)
+		c.arrange(p)
+		wantPlanned(t, p, c.want)
+		if p.NeedsConsent() != (c.want != "") {
+			t.Errorf("%s: needs consent: %t, with %q", name, p.NeedsConsent(), p.notes)
+		}
+		if p.options.Undo = true; p.NeedsConsent() {
+			t.Errorf("%s: the way back is refused", name)
+		}
 	}
 }
