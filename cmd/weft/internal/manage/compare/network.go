@@ -28,6 +28,8 @@ type Network struct {
 	IPAM                 struct{ Config []Pool }
 
 	DefaultsUnknown bool `json:"-"` // whether a predicted bridge may get further options from dockerd
+	// Kept is set on a network before a move, if its containers get their addresses again on its successor.
+	Kept Addresses `json:",omitempty"`
 }
 
 type Pool struct{ Subnet, Gateway string }

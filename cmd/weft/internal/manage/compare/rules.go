@@ -72,7 +72,7 @@ func (sc Scope) matchRemedy(name string, r hostrules.Rule, i int, old Network, a
 			if viaEngine && !sc.Rules.CoversAll(r, i, after[GatewayBridge].Subnets()) {
 				return withoutEngine
 			}
-		case m.Prefix != subnet && !sc.addressStays(name, old, m.Prefix):
+		case m.Prefix != subnet && len(old.Kept) == 0 && !sc.addressStays(name, old, m.Prefix):
 			return "give the service that address with ipv4_address, ipv6_address or --ip, and the network its subnet"
 		case !slices.Contains(now.Subnets(), subnet):
 			return fmt.Sprintf("write the subnet %s below ipam", subnet)

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"sigs.k8s.io/yaml"
-
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 )
 
@@ -44,7 +42,6 @@ func (p *Plan) addedAddressIn(subnet netip.Prefix) string {
 // planAllowedAddresses adds allowed_addresses to the override, for the senders on the bridges that move to weft.
 func (p *Plan) planAllowedAddresses() error {
 	before, after := p.networksBefore(), p.networksAfter(p.added)
-	services := map[string]map[string]map[string]any{}
 	for _, key := range sortedKeys(p.config.Networks) {
 		name := p.config.networkName(key)
 		if p.options.Undo || before[name].Driver != "bridge" || after[name].Driver != p.options.Driver {
@@ -56,23 +53,17 @@ func (p *Plan) planAllowedAddresses() error {
 				continue
 			}
 			p.notes = append(p.notes, g.Note())
-			if services[g.Service] == nil {
-				services[g.Service] = map[string]map[string]any{"networks": {}}
-			}
-			services[g.Service]["networks"][key] = map[string]any{"driver_opts": map[string]string{compare.OptionAllowedAddresses: g.Value}}
+			p.setOnEndpoint(g.Service, key, "driver_opts", map[string]string{compare.OptionAllowedAddresses: g.Value})
 		}
 		p.noteStandbys(key, after[name])
 	}
-	if len(services) == 0 {
+	if len(p.endpoints) == 0 {
 		return nil
 	}
 	if !p.options.InPlace {
-		p.notef("If you remove or rename %s later, do that in %s too.", strings.Join(sortedKeys(services), " or "), p.files.override)
+		p.notef("If you remove or rename %s later, do that in %s too.", strings.Join(sortedKeys(p.endpoints), " or "), p.files.override)
 	}
-	// The networks come first, where writtenPart begins.
-	body, err := yaml.Marshal(map[string]any{"networks": p.added, "services": services})
-	p.newText = withHeader(string(body))
-	return err
+	return p.setOverrideText()
 }
 
 // grantsOn notes the senders on a network, and returns what their own options lack.

@@ -15,7 +15,7 @@ import (
 // livePlan returns the plan of a project whose default network exists, beside the external network proxy.
 func livePlan(t *testing.T, project string, options texts) *Plan {
 	t.Helper()
-	n := compare.Network{ID: "0123456789abcdef", Driver: "bridge", Options: options, Labels: texts{labelPrefix + "project": "shop"}}
+	n := compare.Network{ID: "0123456789abcdef", Name: "shop_default", Driver: "bridge", Options: options, Labels: texts{labelPrefix + "project": "shop"}}
 	n.IPAM.Config = []compare.Pool{{Subnet: "172.18.0.0/16", Gateway: "172.18.0.1"}}
 	networks := compare.Networks{"shop_default": n, "proxy": {Driver: "bridge"}}
 	return &Plan{options: Options{Driver: "weft"}, config: mustConfig(t, "name: shop\n"+project), networks: networks}
@@ -108,19 +108,14 @@ func TestIptablesRulesThatStopMatchingAreNamed(t *testing.T) {
 -A POSTROUTING -s 172.18.0.0/16 ! -o br-0123456789ab -j MASQUERADE
 -A DOCKER-USER `
 	for rules, want := range map[string][]string{
-		"-j RETURN":                                            {"!rule", "!subnet:"},
-		"-i eth0 -d 172.16.0.0/12 -j DROP":                     {"!rule", "!subnet:"},
-		"-d 172.18.0.0/16 -j DROP":                             {"!stops", "subnet: 172.18.0.0/16"},
-		"-d 172.18.0.1/32 -j DROP":                             {"!stops"},
-		"-d 172.18.0.2/32 -j DROP":                             {"Opens: the rule `iptables -A DOCKER-USER -d 172.18.0.2/32 -j DROP`"},
-		"-j RETURN\n-A DOCKER -d 172.18.0.2/32 -j DROP":        {"Opens: the rule `iptables -A DOCKER -d"},
-		"-o br-+ -j MINE":                                      {"Opens:", "wfb+ (nft: wfb*)"},
-		"-o br-0123456789ab -j ACCEPT":                         {"Closes:", "!Opens"},
-		"! -o br-+ -g TRUSTED":                                 {"Opens:"},
-		"! -o br-+ -j DROP":                                    {"Closes:", "!Opens"},
-		"! -o br-+ -j RETURN":                                  {"Opens:"},
-		"-m iprange --dst-range 172.18.0.2-172.18.0.9 -j DROP": {"Opens:"},
-		`-m comment --comment "not 172.18.0.2" -j DROP`:        {"!rule"},
+		"-j RETURN":                                                           {"!rule", "!subnet:"},
+		"-i eth0 -d 172.16.0.0/12 -j DROP":                                    {"!rule", "!subnet:"},
+		"-d 172.18.0.0/16 -j DROP":                                            {"!stops", "subnet: 172.18.0.0/16"},
+		"-d 172.18.0.1/32 -j DROP":                                            {"!stops"},
+		"-d 172.18.0.2/32 -j DROP":                                            {"Opens: the rule `iptables -A DOCKER-USER -d 172.18.0.2/32 -j DROP`"},
+		"-j RETURN\n-A DOCKER -d 172.18.0.2/32 -j DROP":                       {"Opens: the rule `iptables -A DOCKER -d"},
+		"-m iprange --dst-range 172.18.0.2-172.18.0.9 -j DROP":                {"Opens:"},
+		`-m comment --comment "not 172.18.0.2" -j DROP`:                       {"!rule"},
 		"-i br-+ ! -o br-+ -j DROP\n-A DOCKER-USER -i wfb+ ! -o wfb+ -j DROP": {"!rule"},
 		"-i eth0 -o br-+ -j DROP\n-A DOCKER-USER -i eth1 -o wfb+ -j DROP":     {"Opens:"},
 	} {
@@ -132,7 +127,6 @@ func TestIptablesRulesThatStopMatchingAreNamed(t *testing.T) {
 
 func TestNftablesRulesThatStopMatchingAreNamed(t *testing.T) {
 	for line, want := range (texts{
-		`oifname "br-*" drop`:                         "Opens: the rule `nft ip filter mine: oifname",
 		`oifname { "br-*", "wfb*" } drop`:             "!rule",
 		`iifname "wfb*" oifname "br-*" drop`:          "Opens:",
 		`ip daddr != { 10.0.0.1, 172.18.0.2 } accept`: "Opens:",

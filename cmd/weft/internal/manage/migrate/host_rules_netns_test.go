@@ -33,7 +33,7 @@ func TestRoutingRulesKeepTheSubnetOrAreNamed(t *testing.T) {
 		"ip rule add from 172.18.0.2 lookup 100 pref 7": {"Opens: the rule `ip -4 rule add priority 7 from 172.18.0.2 lookup 100`"},
 		"ip rule add from 172.18.0.2 lookup main":       {"Closes:", "!Opens"},
 		"ip rule add not from 172.18.0.2 lookup main":   {"Opens:"},
-		"ip -6 rule add iif br-0123456789ab lookup 100": {"Opens:", "bridge.name=br-0123456789ab", "!wfb+"},
+		"ip -6 rule add iif br-0123456789ab lookup 100": {"bridge.name: br-0123456789ab", "!stops"},
 		"ip rule add to 172.18.0.2 protocol kernel":     {"!rule"},
 	})
 }
@@ -48,7 +48,7 @@ func TestIPSetsKeepTheSubnetOrAreNamed(t *testing.T) {
 		"ipset create s hash:ip,port; ipset add s 172.18.0.2,80" + drop:  {"Opens:", "--match-set s"},
 		"ipset create s hash:net; ipset add s 172.18.0.2 nomatch" + drop: {"Closes:", "!Opens"},
 
-		"ipset create s hash:net,iface; ipset add s 0.0.0.0/0,br-0123456789ab" + drop:                   {"Opens:"},
+		"ipset create s hash:net,iface; ipset add s 0.0.0.0/0,br-0123456789ab" + drop:                   {"bridge.name: br-0123456789ab", "!stops"},
 		"ipset create a hash:ip; ipset add a 172.18.0.2; ipset create s list:set; ipset add s a" + drop: {"Opens:"},
 	})
 }

@@ -149,7 +149,34 @@ func (p *Plan) gatewayIn(network string, subnet netip.Prefix) string {
 	return ""
 }
 
-func overrideText(networks map[string]network) (string, error) {
-	body, err := yaml.Marshal(map[string]any{"networks": networks})
-	return withHeader(string(body)), err
+// endpointSettings has the settings of services on their networks: by service, by the network's key, and by name.
+type endpointSettings map[string]map[string]map[string]any
+
+// setOnEndpoint adds a setting of a service on one of its networks to the override.
+func (p *Plan) setOnEndpoint(service, key, setting string, value any) {
+	if p.endpoints == nil {
+		p.endpoints = endpointSettings{}
+	}
+	if p.endpoints[service] == nil {
+		p.endpoints[service] = map[string]map[string]any{}
+	}
+	if p.endpoints[service][key] == nil {
+		p.endpoints[service][key] = map[string]any{}
+	}
+	p.endpoints[service][key][setting] = value
+}
+
+// setOverrideText renders the planned settings. The networks come first, where writtenPart begins.
+func (p *Plan) setOverrideText() error {
+	file := map[string]any{"networks": p.added}
+	services := map[string]any{}
+	for name, networks := range p.endpoints {
+		services[name] = map[string]any{"networks": networks}
+	}
+	if len(services) > 0 {
+		file["services"] = services
+	}
+	body, err := yaml.Marshal(file)
+	p.newText = withHeader(string(body))
+	return err
 }

@@ -68,6 +68,7 @@ type Plan struct {
 
 	userOverride *userFile          // the edited override that --undo leaves to the user, or nil
 	added        map[string]network // the settings that the files get, by the network's key
+	endpoints    endpointSettings   // those for the services
 	rules        hostrules.Rules
 	baseline     compare.Baseline
 	prediction   compare.Prediction
@@ -134,6 +135,7 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	if err := p.chooseNetworks(p.networks); err != nil {
 		return err
 	}
+	p.planWayBack()
 	if err := p.planAllowedAddresses(); err != nil {
 		return err
 	}
@@ -280,6 +282,8 @@ func (p *Plan) planOverride() (override map[string]network, err error) {
 		return nil, err
 	}
 	p.keepSubnets(override)
+	p.keepAddresses(override)
+	p.keepBridgeNames(override)
 	p.keepSourceAddresses(override)
 	if err := p.chooseEgress(override); err != nil {
 		return nil, err
@@ -289,8 +293,7 @@ func (p *Plan) planOverride() (override map[string]network, err error) {
 	}
 	p.added = override
 	p.noteDifferences(override)
-	p.newText, err = overrideText(override)
-	return override, err
+	return override, p.setOverrideText()
 }
 
 // Recreates reports whether the plan recreates containers.

@@ -97,7 +97,10 @@ func (p *Plan) checkRestored(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.checkClosed(networks)
+	if err := p.checkClosed(networks); err != nil {
+		return err
+	}
+	return p.checkKeptAddresses(ctx)
 }
 
 // checkClosed returns an error if the networks after a rollback may be more open than the user has agreed to.

@@ -160,9 +160,10 @@ func (p *Plan) move(from, to compose) []steps.Step {
 	list := []steps.Step{
 		onFailure(guarded(p.checkRestored, p.restore(from))...),
 		p.stop(from),
-		onFailure(p.unlessIntact(p.removeNetworks()), p.unlessIntact(p.recreate(from))),
+		onFailure(p.unlessIntact(p.removeNetworks()), p.unlessIntact(p.recreate(from)), p.restoreForRules(!p.options.Undo)),
 		p.removeNetworks(),
 		p.recreate(to),
+		p.restoreForRules(p.options.Undo),
 		steps.Check(p.options.Docker.Sync),
 		steps.Check(p.checkVolumes),
 		steps.Check(p.compareWithBaseline),

@@ -49,6 +49,14 @@ var (
 	ipv6Like = regexp.MustCompile(`(?i)\b[\da-f]{4}:[\da-f:]+(/\d+)?`)
 )
 
+// prefixesIn returns the addresses and subnets in a text.
+func prefixesIn(text string) (list []netip.Prefix) {
+	for _, word := range slices.Concat(ipv4Like.FindAllString(text, -1), ipv6Like.FindAllString(text, -1)) {
+		list = append(list, hostrules.ParsePrefix(word))
+	}
+	return list
+}
+
 // subnetUser returns who names a subnet or a part of it, or "".
 func (p *Plan) subnetUser(subnet netip.Prefix) string {
 	inside := func(named netip.Prefix) bool { return hostrules.Covers(subnet, named) }
@@ -62,10 +70,8 @@ func (p *Plan) subnetUser(subnet netip.Prefix) string {
 	}
 	for _, c := range p.containers {
 		settings := fmt.Sprint(c.Config.Env, c.Config.Cmd, c.Config.Labels, c.HostConfig.ExtraHosts, c.HostConfig.DNS, c.HostConfig.PortBindings)
-		for _, word := range slices.Concat(ipv4Like.FindAllString(settings, -1), ipv6Like.FindAllString(settings, -1)) {
-			if inside(hostrules.ParsePrefix(word)) {
-				return "the service " + c.Service
-			}
+		if slices.ContainsFunc(prefixesIn(settings), inside) {
+			return "the service " + c.Service
 		}
 	}
 	return ""

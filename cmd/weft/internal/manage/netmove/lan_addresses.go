@@ -33,7 +33,7 @@ func dynamicAddresses(e engine.Endpoint) []netip.Addr {
 	})
 }
 
-// fixAddresses lets the running containers keep their dynamic addresses, by which the LAN knows them.
+// fixAddresses lets the running containers keep their dynamic addresses, by which the LAN or the host's rules know them.
 func (p *Plan) fixAddresses() {
 	entries := strings.Fields(p.move.From.Labels[addressesLabel])
 	earlier := len(entries)
@@ -110,10 +110,10 @@ func (p *Plan) noteLANAddresses(after compare.Networks) {
 	}
 }
 
-// changedLANAddresses returns a line for each container that has another address than before, on a moved LAN or
-// an updated network.
+// changedLANAddresses returns a line for each container that has another address than before, on a moved LAN, an
+// updated network, or one whose addresses the host's rules name.
 func (p *Plan) changedLANAddresses(ctx context.Context) (lines []string) {
-	if !onLAN(p.move.From.compared()) && !p.Updates() {
+	if !onLAN(p.move.From.compared()) && !p.Updates() && !p.keepsAddresses() {
 		return nil
 	}
 	all, err := p.listContainers(ctx)

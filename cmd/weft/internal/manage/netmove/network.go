@@ -4,24 +4,18 @@ import (
 	"cmp"
 	"maps"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 )
 
-// network is the definition of a network, in the form of docker network inspect. One to be created has no ID.
-type network struct {
-	ID, Name, Driver, Scope string
-	Attachable              bool
-	ConfigFrom              struct{ Network string }
-	Labels                  map[string]string
-	engine.Settings
-}
+// network is the definition of the moved network, or of its successor.
+type network docker.Network
 
 func (n network) compared() compare.Network {
 	c := compare.Network{ID: n.ID, Name: n.Name, Driver: n.Driver, Internal: n.Internal, EnableIPv6: n.EnableIPv6, Options: n.Options}
@@ -88,44 +82,7 @@ func (n *network) assumeGateways() {
 	}
 }
 
-// createArgs returns the arguments of docker that create the network.
-func (n network) createArgs() []string {
-	args := []string{"network", "create", "-d", n.Driver}
-	add := func(flag, value string) {
-		if value != "" {
-			args = append(args, flag, value)
-		}
-	}
-	addMap := func(flag string, values map[string]string) {
-		for _, key := range slices.Sorted(maps.Keys(values)) {
-			add(flag, key+"="+values[key])
-		}
-	}
-	add("--ipam-driver", n.IPAM.Driver)
-	for _, s := range n.IPAM.Config {
-		gateway, _, _ := strings.Cut(s.Gateway, "/") // Docker 20.10 shows an IPv6 gateway with a prefix length.
-		add("--subnet", s.Subnet)
-		add("--ip-range", s.IPRange)
-		add("--gateway", gateway)
-		addMap("--aux-address", s.AuxiliaryAddresses)
-	}
-	addMap("--ipam-opt", n.IPAM.Options)
-	addMap("-o", n.Options)
-	addMap("--label", n.Labels)
-	if n.EnableIPv4 != nil && !*n.EnableIPv4 {
-		args = append(args, "--ipv4=false")
-	}
-	if n.EnableIPv6 {
-		args = append(args, "--ipv6")
-	}
-	if n.Internal {
-		args = append(args, "--internal")
-	}
-	if n.Attachable {
-		args = append(args, "--attachable")
-	}
-	return append(args, "--", n.Name)
-}
+func (n network) createArgs() []string { return docker.Network(n).CreateArgs() }
 
 // driverText names the driver in a sentence.
 func (n network) driverText() string {

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/driver/record"
 )
@@ -60,6 +59,9 @@ func (p *Plan) restoreAndStart(ctx context.Context, runner steps.Runner) error {
 		for _, step := range p.connectAllSteps(n, false) {
 			unfinished = cmp.Or(unfinished, runner.Run(ctx, step))
 		}
+	} else if p.keepsAddresses() && !p.beforeDocker29() { // Earlier engines refuse --ip in a subnet that they chose.
+		n.Labels = p.move.To.Labels
+		unfinished = p.reconnectStopped(ctx, runner, n)
 	}
 	if err := p.startMembers(ctx, runner, n); !errors.As(err, new(startError)) {
 		unfinished = cmp.Or(unfinished, err)
@@ -106,8 +108,10 @@ func (p *Plan) original() network {
 		return n
 	}
 	n := p.move.From.successor()
-	unannounced := compare.Baseline{Networks: p.move.Baseline.Networks}
-	if len(p.options.Openings(unannounced, p.move.networksWith(n))) > 0 {
+	if p.keepsAddresses() {
+		n.Labels = p.move.To.Labels
+	}
+	if p.options.NeedsBridgeName(p.move.From.compared(), n.compared()) {
 		n.Options[record.OptionBridgeName] = p.move.From.compared().BridgeName()
 	}
 	return n

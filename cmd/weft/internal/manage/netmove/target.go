@@ -36,6 +36,7 @@ func (p *Plan) planTarget(ctx context.Context) (err error) {
 	p.move.Baseline.Networks[p.name()] = p.move.From.compared()
 	if p.options.Undo {
 		p.move.To = p.move.From.onDocker()
+		p.keepAddresses()
 		p.noteLostState(ctx)
 	} else if err := p.planOnWeft(); err != nil {
 		return err
@@ -55,6 +56,8 @@ func (p *Plan) planOnWeft() error {
 	if onLAN(p.move.From.compared()) {
 		p.fixAddresses()
 	}
+	p.keepAddresses()
+	p.nameBridge()
 	p.keepSourceAddresses()
 	if err := p.chooseEgress(); err != nil {
 		return err

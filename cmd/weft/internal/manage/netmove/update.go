@@ -169,6 +169,8 @@ func (p *Plan) planUpdate() error {
 	sharesLAN := onLAN(from) || from.Options["bridge"] != ""
 	if sharesLAN && p.move.From.IPAM.Options["dhcp"] == "" && samePlugin(p.move.From.IPAM.Driver, from.Driver) {
 		p.fixAddresses()
+	} else if !sharesLAN {
+		p.keepAddresses()
 	}
 	p.noteVLAN()
 	p.noteRandomPorts()

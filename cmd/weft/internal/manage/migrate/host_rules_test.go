@@ -1,0 +1,85 @@
+package migrate
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+// replicaAt returns a container of the project shop. Without an address, it does not run.
+func replicaAt(t *testing.T, service string, number int, address string) engine.Container {
+	t.Helper()
+	c := mustContainer(t, fmt.Sprintf(`
+Config: {Labels: {com.docker.compose.project: shop, com.docker.compose.container-number: "%d"}}
+NetworkSettings: {Networks: {shop_default: {IPAddress: %q}}}`, number, address))
+	c.Service = service
+	return c
+}
+
+func TestServicesKeepTheirAddressesIfARuleNamesOne(t *testing.T) {
+	const webAndDB = "db:\n    networks:\n      default:\n        ipv4_address: 172.18.0.4\n" +
+		"  web:\n    networks:\n      default:\n        ipv4_address: 172.18.0.3\n"
+	for condition, want := range map[string][]string{
+		"-d 172.18.0.3/32": {webAndDB, "subnet: 172.18.0.0/16", "keep their addresses", "!stops", "!Opens"},
+		"-d 172.18.0.2/32": {webAndDB, "!stops", "!Opens"}, // A container would get the free address.
+		"-d 172.18.0.0/30": {webAndDB, "!stops", "!Opens"},
+		"-m iprange --dst-range 172.18.0.2-172.18.0.3": {webAndDB, "!stops", "!Opens"},
+		"-d 172.18.0.0/16": {"!ipv4_address"},
+		"-d 172.18.0.1/32": {"!ipv4_address"},
+		"-d 172.19.0.3/32": {"!ipv4_address"},
+	} {
+		p := livePlan(t, "services: {web: {}, db: {}}", nil)
+		p.containers = []engine.Container{replicaAt(t, "web", 1, "172.18.0.3"), replicaAt(t, "db", 1, "172.18.0.4")}
+		p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER "+condition+" -j ACCEPT")
+		wantPlanned(t, p, want...)
+	}
+}
+
+func TestJobGetsAnAddressThatNobodyNeeds(t *testing.T) {
+	p := livePlan(t, "services: {web: {}, job: {}, idle: {networks: {default: {ipv4_address: 172.18.0.4}}}}", nil)
+	p.containers = []engine.Container{replicaAt(t, "job", 1, ""), replicaAt(t, "web", 1, "172.18.0.3")}
+	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d 172.18.0.2/32 -j ACCEPT")
+	wantPlanned(t, p, "job:\n    networks:\n      default:\n        ipv4_address: 172.18.0.5\n", "!idle")
+}
+
+func TestReplicasUnderARuleForAnAddressNeedConsent(t *testing.T) {
+	p := livePlan(t, "services: {web: {}}", nil)
+	p.containers = []engine.Container{replicaAt(t, "web", 1, "172.18.0.3"), replicaAt(t, "web", 2, "172.18.0.4")}
+	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d 172.18.0.3/32 -j ACCEPT")
+	wantPlanned(t, p, "Opens: another container of shop_default may get an address", "make each replica of web a service", "!ipv4_address: ")
+}
+
+func TestBridgeGetsANameThatTheRulesMatch(t *testing.T) {
+	const named, unnamed = "bridge.name: br-0123456789ab", "!bridge.name:"
+	for rules, want := range map[string][]string{
+		"-i br-+ -j ACCEPT":                                   {named, "!stops"},
+		"! -o br-+ -j DROP":                                   {named, "!stops"},
+		"-o br-0123456789ab -j MINE":                          {named, "!stops"},
+		"-i br-lan -j ACCEPT":                                 {unnamed},
+		"-o wfb+ -j DROP":                                     {unnamed, "!cannot"},
+		"-i br-+ -j ACCEPT\n-A INPUT -i wfb+ -j ACCEPT":       {unnamed, "!cannot"},
+		"-i br-+ -j ACCEPT\n-A FORWARD -i wfb+ -j ACCEPT":     {named, "!stops"},
+		"-i br-+ -j ACCEPT\n-A DOCKER-USER -o wfb+ -j DROP":   {unnamed, "would escape the rule `iptables -A DOCKER-USER -o wfb+ -j DROP`"},
+		"-i br-+ -j ACCEPT\n-A DOCKER-USER ! -o lo -j ACCEPT": {named},
+	} {
+		p := livePlan(t, plainProject, nil)
+		p.rules.List = hostrules.ParseIptables("iptables", "-A INPUT "+rules)
+		wantPlanned(t, p, want...)
+	}
+}
+
+func TestBridgeOfAProjectThatIsDownGetsANameThatTheRulesMatch(t *testing.T) {
+	p := livePlan(t, plainProject, nil)
+	p.networks = nil
+	p.rules.List = hostrules.ParseIptables("iptables", "-A INPUT -i br-+ -j ACCEPT")
+	wantPlanned(t, p, "bridge.name: br-", "!bridge.name: br-\n", "!stops")
+}
+
+func TestBridgeStaysInFirewalldsZone(t *testing.T) {
+	p := livePlan(t, plainProject, nil)
+	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -o br-+ -j DROP")
+	p.rules.Nftables = []hostrules.NftablesListing{{Table: "inet firewalld"}}
+	wantPlanned(t, p, "!bridge.name:", "outside firewalld's zone", "Opens:")
+}

@@ -1,0 +1,130 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
+)
+
+// gappedProject has its addresses in the order first, web, db.
+const gappedProject = `services:
+  first: {image: %[1]q, container_name: first, profiles: [once]}
+  web: {image: %[1]q, container_name: web, ports: ["8080:80"]}
+  db: {image: %[1]q, container_name: db, ports: ["5432:80"], depends_on: [web]}
+`
+
+// ruledHost is a host on which web and db run with .3 and .4, because the network's first container has been removed.
+type ruledHost struct {
+	advisee
+	network, flags string // flags select the network for weft migrate
+}
+
+func newRuledHost(t *testing.T, e *harness.Engine, flags string) ruledHost {
+	t.Helper()
+	h := ruledHost{newAdvisee(t, e), "shop_default", flags}
+	if strings.Contains(flags, "--network") {
+		h.network = "shared"
+		h.types("docker network create shared")
+		e.Run(t, "first", "--network", "shared")
+		e.Run(t, "web", "--network", "shared", "-p", "8080:80")
+		e.Run(t, "db", "--network", "shared", "-p", "5432:80")
+	} else {
+		h.write(t, "compose.yaml", fmt.Sprintf(gappedProject, harness.Image))
+		h.types("compose --profile once up -d first && compose up -d")
+	}
+	h.types("docker rm -f first")
+	t.Cleanup(func() { h.shell("iptables -F DOCKER-USER; nft delete table inet mine") })
+	return h
+}
+
+func (h ruledHost) addresses() string {
+	h.t.Helper()
+	return h.e.Address(h.t, "web", h.network) + " " + h.e.Address(h.t, "db", h.network)
+}
+
+// failsToMove runs a move during which a shell command breaks something, once.
+func (h ruledHost) failsToMove(command string) string {
+	h.t.Helper()
+	h.composeProject = h.interfering(h.t, "mkdir interfered 2>/dev/null && "+command)
+	defer h.types("rmdir interfered")
+	return h.isRefused("weft migrate --wait 2s " + h.flags)
+}
+
+// dropOnWeft drops the packets of weft's usual bridges at a hook of netfilter.
+func dropOnWeft(hook, condition string) string {
+	return fmt.Sprintf(`nft 'table inet broken { chain guard { type filter hook %s priority 0; iifname "wfb*" %s drop; }; }'`, hook, condition)
+}
+
+// waysToMove has the flags of weft migrate for each way.
+var waysToMove = []string{"", "--in-place", "--network shared"}
+
+func eachWayToMove(t *testing.T, test func(*testing.T, ruledHost)) {
+	t.Helper()
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	e.Allow(" -I FORWARD ", 0, 12*harness.HookMoves, "the engine inserts the rules of each network")
+	e.LAN.Client.Serve(t, "tcp:80")
+	for _, flags := range waysToMove {
+		t.Run("migrate "+flags, func(t *testing.T) {
+			if flags != "" {
+				harness.OnlyNightly(t, "the other ways to move")
+			}
+			test(t, newRuledHost(t, e, flags))
+		})
+	}
+}
+
+func TestMigrateKeepsAllAddressesIfARuleNamesOne(t *testing.T) {
+	t.Parallel()
+	eachWayToMove(t, func(t *testing.T, h ruledHost) {
+		t.Helper()
+		before := h.addresses()
+		h.types("iptables -I DOCKER-USER -i lan0 -m conntrack --ctstate NEW -j DROP")
+		h.types("iptables -I DOCKER-USER -i lan0 -d " + strings.Fields(before)[0] + " -j RETURN")
+		wantSame := func(when string) {
+			t.Helper()
+			if got := h.addresses(); got != before {
+				t.Fatalf("%s: web and db have %s, want %s", when, got, before)
+			}
+			h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8080", harness.Client4)
+			wantDatabaseClosedToLAN(t, h.e)
+		}
+		wantSame("at first")
+
+		h.reads(h.failsToMove(dropOnWeft("input", "")), "Undoing", "!undoing failed")
+		h.types("nft delete table inet broken")
+		wantSame("after a rollback")
+		if h.network == "shop_default" {
+			h.reads(h.types("compose up -d"), "!Recreat")
+			h.types("compose down && compose --profile once up -d first && compose up -d && docker rm -f first")
+			before = h.addresses()
+		}
+
+		h.reads(h.types("weft migrate "+h.flags), "!Changes:")
+		wantSame("after the move")
+		h.types("weft migrate --undo " + strings.TrimPrefix(h.flags, "--in-place"))
+		wantSame("after --undo")
+	})
+}
+
+func TestMigrateNamesTheBridgeSoThatRulesMatch(t *testing.T) {
+	t.Parallel()
+	eachWayToMove(t, func(t *testing.T, h ruledHost) {
+		t.Helper()
+		h.types(`nft 'table inet mine { chain forward { type filter hook forward priority 0; policy drop;
+			ct state established,related accept; iifname { "docker0", "br-*" } accept; oifname "br-*" tcp dport 80 accept; }; }'`)
+		h.reads(h.types("weft migrate "+h.flags), "gets the name br-", "!Changes:")
+		h.e.Must(t, "exec", "db", "/probe", "dial", "tcp", harness.Client4+":80")
+		h.e.Dials(t, "web", h.e.Address(t, "db", h.network), "db")
+		h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8080", harness.Client4)
+		for _, code := range []string{"firewall-closes", "rule-differs", "rule-bypassed"} {
+			wantRemedy(t, h.e, code, "")
+		}
+		h.types("weft migrate --undo " + strings.TrimPrefix(h.flags, "--in-place"))
+		h.e.Must(t, "exec", "db", "/probe", "dial", "tcp", harness.Client4+":80")
+	})
+}
