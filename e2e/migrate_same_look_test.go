@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -68,6 +69,8 @@ func eachWayToMove(t *testing.T, test func(*testing.T, ruledHost)) {
 	e.InstallPlugin(t)
 	e.Allow(" -I FORWARD ", 0, 12*harness.HookMoves, "the engine inserts the rules of each network")
 	e.LAN.Client.Serve(t, "tcp:80")
+	serveDNS(t, e.LAN.Client, harness.NameServer)
+	e.Net(t, "ip", "route", "add", harness.NameServer, "via", harness.Client4)
 	for _, flags := range waysToMove {
 		t.Run("migrate "+flags, func(t *testing.T) {
 			if flags != "" {
@@ -126,5 +129,27 @@ func TestMigrateNamesTheBridgeSoThatRulesMatch(t *testing.T) {
 		}
 		h.types("weft migrate --undo " + strings.TrimPrefix(h.flags, "--in-place"))
 		h.e.Must(t, "exec", "db", "/probe", "dial", "tcp", harness.Client4+":80")
+	})
+}
+
+func TestMigrateRollsBackIfContainersAreCutOff(t *testing.T) {
+	t.Parallel()
+	eachWayToMove(t, func(t *testing.T, h ruledHost) {
+		t.Helper()
+		for lost, command := range map[string]string{
+			"its gateway":    dropOnWeft("input", ""),
+			"the DNS server": dropOnWeft("forward", ""),
+			"(web|db) on":    `nft 'table bridge broken { chain guard { type filter hook forward priority 0; policy drop; }; }'`,
+		} {
+			out := h.failsToMove(command)
+			h.types("nft delete table inet broken || nft delete table bridge broken")
+			if !regexp.MustCompile("no longer reaches " + lost).MatchString(out) {
+				t.Errorf("want a lost path to %s, got:\n%s", lost, out)
+			}
+			if got := h.e.Must(t, "network", "inspect", "-f", "{{.Driver}}", h.network); got != "bridge" {
+				t.Fatalf("the driver is %s after:\n%s", got, out)
+			}
+		}
+		h.reads(h.types("weft migrate "+h.flags), "reach as before: each other, the DNS server "+harness.NameServer+", their gateway")
 	})
 }

@@ -27,6 +27,27 @@ func (f *Facts) readFirewall(ctx context.Context) {
 		f.Unread = append(f.Unread, "read the host's firewall rules: "+rules.Unread)
 	}
 	f.firewall = rulediff.Parse(rules.Listings)
+	for i, c := range f.Host.Chains {
+		f.Host.Chains[i].Passes = c.Passes || f.namesAllBridges(rules, c.Table)
+	}
+}
+
+// namesAllBridges reports whether an nftables table has a rule for each of weft's bridges. They can have any names,
+// such as those that weft migrate takes over from Docker.
+func (f Facts) namesAllBridges(rules hostrules.Rules, table string) bool {
+	var bridges []string
+	for _, l := range f.Host.Links {
+		if l.Ours && l.Kind == "bridge" {
+			bridges = append(bridges, l.Name)
+		}
+	}
+	isUnnamed := func(bridge string) bool {
+		return !slices.ContainsFunc(rules.List, func(r hostrules.Rule) bool {
+			names := func(m hostrules.Match) bool { return !m.Negated && m.HasInterface(bridge) }
+			return strings.HasPrefix(r.Text, "nft "+table+" ") && slices.ContainsFunc(r.Matches, names)
+		})
+	}
+	return len(bridges) > 0 && !slices.ContainsFunc(bridges, isUnnamed)
 }
 
 // ruleEffect is a rule that works differently on one or more networks.

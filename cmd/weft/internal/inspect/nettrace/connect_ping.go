@@ -149,7 +149,7 @@ func ping(ctx context.Context, b Probe) (Outcome, error) {
 	if b.To.Is6() {
 		network, header, level, option, do = "ip6:ipv6-icmp", 40, unix.IPPROTO_IPV6, unix.IPV6_MTU_DISCOVER, unix.IPV6_PMTUDISC_DO
 	}
-	conn, err := net.DialIP(network, &net.IPAddr{IP: net.IP(b.From.AsSlice())}, &net.IPAddr{IP: net.IP(b.To.AsSlice())})
+	conn, err := net.DialIP(network, &net.IPAddr{IP: net.IP(b.From.AsSlice())}, &net.IPAddr{IP: net.IP(b.To.AsSlice()), Zone: b.To.Zone()})
 	if err != nil {
 		return outcome(err)
 	}

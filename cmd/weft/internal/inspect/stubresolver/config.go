@@ -29,8 +29,9 @@ type Config struct {
 	// NoUpstreams is set if Docker has noted that it found no server at all for its embedded one.
 	NoUpstreams bool
 
-	hosts  string
-	search *dns.ClientConfig
+	forwarded []netip.Addr // Upstreams, and the servers that Docker queries from the host's namespace
+	hosts     string
+	search    *dns.ClientConfig
 }
 
 var upstreamsComment = regexp.MustCompile(`(?m)^# ExtServers: \[(.*)\]`)
@@ -62,8 +63,14 @@ func ReadResolvConf(resolvConfPath string) (c Config, err error) {
 	c.NoUpstreams = strings.Contains(text, noUpstreamsComment)
 	if m := upstreamsComment.FindStringSubmatch(text); m != nil {
 		c.Upstreams = ParseServers(strings.Fields(m[1]))
+		c.forwarded = ParseServers(strings.Fields(strings.NewReplacer("host(", "", ")", "").Replace(m[1])))
 	}
 	return c, nil
+}
+
+// OutsideServers returns the servers beyond loopback that answer a container, directly or through Docker's embedded one.
+func (c Config) OutsideServers() []netip.Addr {
+	return slices.DeleteFunc(slices.Concat(c.Servers, c.forwarded), netip.Addr.IsLoopback)
 }
 
 // ParseServers returns the first addresses among the words, as many as a resolver uses.

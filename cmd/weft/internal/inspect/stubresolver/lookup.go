@@ -61,6 +61,12 @@ func (c Config) Lookup(ctx context.Context, q Query) Result {
 	return Result{Status: status}
 }
 
+// Replies reports whether a server replies to a query at all. It asks for localhost, which servers do not forward.
+func Replies(ctx context.Context, server netip.Addr, timeout time.Duration, dial func(netip.AddrPort) (net.Conn, error)) bool {
+	q := Query{Timeout: timeout, Dial: dial}
+	return q.exchange(ctx, server, "localhost.", dns.TypeA).Status != NoReply
+}
+
 // askServers queries the servers in turn, until one says whether the name exists.
 func (q Query) askServers(ctx context.Context, servers []netip.Addr, name string) Result {
 	status := NoReply

@@ -31,7 +31,7 @@ func TestHealthyContainerMustBeHealthyAgain(t *testing.T) {
 		"unhealthy, FailingStreak: 3": "db no longer passes its health check",
 	} {
 		c := mustContainer(t, "{Name: db, State: {Status: running, Health: {Status: "+status+"}}}")
-		if got := fmt.Sprint(Probe{Healthy: true}.run(t.Context(), c)); got != want {
+		if got := fmt.Sprint(Probe{Healthy: true}.run(t.Context(), map[string]engine.Container{"": c})); got != want {
 			t.Errorf("%s: got %s, want %s", status, got, want)
 		}
 	}

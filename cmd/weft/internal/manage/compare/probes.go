@@ -30,20 +30,22 @@ const (
 	closeTimeout = 500 * time.Millisecond
 )
 
-// Probe tests one thing that should work after the change as it did before. With neither a name nor a port, it tests
-// that the container has not failed.
+// Probe tests one thing that should work after the change as it did before. Without a name, a port or a path, it
+// tests that the container has not failed.
 type Probe struct {
 	Replica string         `json:"replica"`
 	Name    string         `json:"name,omitempty"`    // a name that the container resolves
 	Port    netip.AddrPort `json:"port,omitzero"`     // a published TCP port of the container
 	Healthy bool           `json:"healthy,omitempty"` // whether its health check must pass
+	Path    Path           `json:"path,omitzero"`     // a path that is open from inside the container
 }
 
 // errHealthPending means that a health check has no result yet.
 var errHealthPending = errors.New("health check pending")
 
-// run returns what does not work in the probe's container.
-func (b Probe) run(ctx context.Context, c engine.Container) error {
+// run returns what does not work in the probe's container. containers has all of them, by replica.
+func (b Probe) run(ctx context.Context, containers map[string]engine.Container) error {
+	c := containers[b.Replica]
 	switch {
 	case b.Port.IsValid():
 		if !answers(ctx, b.Port) {
@@ -58,6 +60,8 @@ func (b Probe) run(ctx context.Context, c engine.Container) error {
 		return fmt.Errorf("%s no longer passes its health check", c.Name)
 	case b.Name != "" && !resolves(ctx, c, b.Name):
 		return fmt.Errorf("%s no longer resolves the name %s", c.Name, b.Name)
+	case b.IsPath():
+		return b.Path.try(ctx, c, containers[b.Path.Sibling])
 	}
 	return nil
 }
@@ -126,7 +130,7 @@ func PortProbes(replica string, c engine.Container) (list []Probe) {
 }
 
 // PassingProbes returns the probes that pass before the change.
-func (sc Scope) PassingProbes(ctx context.Context, containers []engine.Container, before Networks, moving []string) (passing []Probe) {
+func (sc Scope) PassingProbes(ctx context.Context, containers []engine.Container, before, after Networks, moving []string) (passing []Probe) {
 	running := slices.DeleteFunc(sc.members(containers), func(c member) bool { return c.State.Status != "running" })
 	var all []Probe
 	for _, c := range running {
@@ -138,6 +142,7 @@ func (sc Scope) PassingProbes(ctx context.Context, containers []engine.Container
 	if sc.Superuser {
 		for _, network := range moving {
 			all = append(all, nameProbes(running, network)...)
+			all = append(all, pathProbes(running, network, before, after)...)
 		}
 	}
 	for i, err := range runProbes(ctx, all, running) {
@@ -158,7 +163,7 @@ func runProbes(ctx context.Context, probes []Probe, members []member) []error {
 	group.SetLimit(parallelProbes)
 	for i, b := range probes {
 		group.Go(func() error {
-			results[i] = b.run(ctx, containers[b.Replica])
+			results[i] = b.run(ctx, containers)
 			return nil
 		})
 	}
@@ -196,7 +201,11 @@ func (sc Scope) RunProbes(ctx context.Context, probes []Probe, all []engine.Cont
 	}
 	pending := func(err error) bool { return errors.Is(err, errHealthPending) }
 	healthPending = slices.ContainsFunc(results, pending)
-	if err := cmp.Or(slices.DeleteFunc(results, pending)...); err != nil {
+	err = cmp.Or(slices.DeleteFunc(results, pending)...)
+	if errors.Is(err, errUnreachable) {
+		return false, fmt.Errorf("%w; check the host's firewall, or raise --wait", err)
+	}
+	if err != nil {
 		return false, fmt.Errorf("%w; if it needs more than %v to start, raise --wait", err, sc.Wait)
 	}
 	return healthPending, nil

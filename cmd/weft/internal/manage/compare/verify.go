@@ -113,6 +113,7 @@ func (sc Scope) Summary(probes []Probe, r Result) (lines []string) {
 	if len(ports) > 0 {
 		lines = append(lines, "TCP ports that answer as before: "+strings.Join(sortedKeys(ports), ", "))
 	}
+	lines = append(lines, pathSummary(probes)...)
 	if r.healthPending {
 		lines = append(lines, "A health check has no result yet; watch it in docker ps.")
 	}

@@ -104,6 +104,8 @@ func (p *Plan) resumedProbes() []compare.Probe {
 			return true
 		case b.Port.IsValid():
 			return !slices.Contains(compare.PortProbes(b.Replica, c), b)
+		case b.IsPath():
+			return !p.options.Superuser || !c.AttachedTo(b.Path.Network)
 		case b.Name != "":
 			return !p.options.Superuser || !slices.Contains(names, b.Name)
 		}

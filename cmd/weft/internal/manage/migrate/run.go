@@ -20,7 +20,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	if p.resumed != nil {
 		probes = p.resumedProbes()
 	} else if p.Recreates() && !runner.DryRun {
-		probes = scope.PassingProbes(ctx, p.containers, p.networksBefore(), p.moving)
+		probes = scope.PassingProbes(ctx, p.containers, p.networksBefore(), p.networksAfter(p.added), p.moving)
 	}
 	verify := func(ctx context.Context) (err error) {
 		p.result, err = scope.Verify(ctx, p.baseline, probes)

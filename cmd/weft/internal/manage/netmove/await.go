@@ -74,15 +74,15 @@ func (p *Plan) runProbes(ctx context.Context, probes []compare.Probe, expired bo
 	return p.options.RunProbes(ctx, probes, containers, expired)
 }
 
-// othersAreReady reports whether the running members pass their health checks, and answer at their ports. Names do not
-// count, since those of failed members cannot resolve.
+// othersAreReady reports whether the running members pass their health checks, and answer at their ports. Names and
+// paths do not count, since they may lead to failed members.
 func (p *Plan) othersAreReady(ctx context.Context) bool {
 	running := p.move.membersWhere(p.runs)
 	if slices.ContainsFunc(running, func(m member) bool { return p.lastSeen[m.ID].State.Health.Status == "starting" }) {
 		return false
 	}
 	probes := slices.DeleteFunc(slices.Clone(p.move.Probes), func(probe compare.Probe) bool {
-		return probe.Name != "" || !slices.Contains(namesOf(running), probe.Replica)
+		return probe.Name != "" || probe.IsPath() || !slices.Contains(namesOf(running), probe.Replica)
 	})
 	_, err := p.runProbes(ctx, probes, false)
 	return err == nil

@@ -132,7 +132,7 @@ func (p *Plan) readJournal() error {
 // writeJournal records the move, with the probes that pass before it.
 func (p *Plan) writeJournal(ctx context.Context) error {
 	if !p.resumed {
-		p.move.Probes = p.options.PassingProbes(ctx, p.containers, p.move.Baseline.Networks, p.options.Networks)
+		p.move.Probes = p.options.PassingProbes(ctx, p.containers, p.move.Baseline.Networks, p.move.networksWith(p.move.To), p.options.Networks)
 	}
 	p.move.Probes = slices.DeleteFunc(p.move.Probes, p.move.isObsolete)
 	if err := p.checkUnchanged(ctx); err != nil {
@@ -148,9 +148,9 @@ func (p *Plan) writeJournal(ctx context.Context) error {
 func (p *Plan) saveJournal() error { return safefile.WriteJSON(p.journalPath(), p.move) }
 
 // isObsolete reports whether a probe needs a container that has been removed, renamed or has finished, or a
-// port that the user's changes may close.
+// port or path that the user's changes may close.
 func (j journal) isObsolete(probe compare.Probe) bool {
-	if probe.Port.IsValid() && j.Changes.mayClosePorts() {
+	if (probe.Port.IsValid() || probe.IsPath()) && j.Changes.mayClosePorts() {
 		return true
 	}
 	hasAlias := func(m member) bool {
