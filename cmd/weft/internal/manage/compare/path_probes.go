@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
@@ -17,8 +18,8 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// pathTimeout is how long a path may take to answer. A closed one delays a move by no more than an open port does.
-const pathTimeout = closeTimeout
+// pathTimeout is how long a path may take to answer. All are tried at once, so closed ones delay a move by this much.
+const pathTimeout = time.Second
 
 // echoIdentifier is that of each ping. Any reply from the destination proves the path, so it need not be unique.
 const echoIdentifier = 0x7766

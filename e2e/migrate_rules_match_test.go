@@ -15,7 +15,7 @@ import (
 const gappedProject = `services:
   first: {image: %[1]q, container_name: first, profiles: [once]}
   web: {image: %[1]q, container_name: web, ports: ["8080:80"]}
-  db: {image: %[1]q, container_name: db, ports: ["5432:80"], depends_on: [web]}
+  db: {image: %[1]q, container_name: db, hostname: db, ports: ["5432:80"], depends_on: [web]}
 `
 
 // ruledHost is a host on which web and db run with .3 and .4, because the network's first container has been removed.
@@ -81,35 +81,59 @@ func eachWayToMove(t *testing.T, test func(*testing.T, ruledHost)) {
 	}
 }
 
+// admitsOnlyWeb lets the LAN reach web by its address, and returns a check that nothing has changed.
+func (h ruledHost) admitsOnlyWeb() (wantSame func(when string)) {
+	h.t.Helper()
+	before := h.addresses()
+	h.types("iptables -I DOCKER-USER -i lan0 -m conntrack --ctstate NEW -j DROP")
+	h.types("iptables -I DOCKER-USER -i lan0 -d " + h.e.Address(h.t, "web", h.network) + " -j RETURN")
+	return func(when string) {
+		h.t.Helper()
+		if got := h.addresses(); got != before {
+			h.t.Fatalf("%s: web and db have %s, want %s", when, got, before)
+		}
+		h.e.Sees(h.t, h.e.LAN.Client, harness.Host4+":8080", harness.Client4)
+		wantDatabaseClosedToLAN(h.t, h.e)
+	}
+}
+
+func (h ruledHost) undoesMove() {
+	h.t.Helper()
+	h.types("weft migrate --undo " + strings.TrimPrefix(h.flags, "--in-place"))
+}
+
+func TestRollbackKeepsTheAddressesAndTheBridgeThatRulesName(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "a failed move under rules for an address and a bridge")
+	eachWayToMove(t, func(t *testing.T, h ruledHost) {
+		t.Helper()
+		wantSame := h.admitsOnlyWeb()
+		bridge := "br-" + h.e.Must(t, "network", "inspect", "-f", "{{.Id}}", h.network)[:12]
+		h.types("iptables -I DOCKER-USER -i " + bridge + " -p udp --dport 9 -j DROP")
+		const dropPings = `nft 'table inet broken { chain guard { type filter hook input priority 0; icmp type echo-request drop; }; }'`
+		h.reads(h.failsToMove(dropPings), "no longer reaches its gateway", "!undoing failed")
+		h.types("nft delete table inet broken")
+		wantSame("after a rollback")
+		h.types("ip link show " + bridge)
+		if h.network == "shop_default" {
+			h.reads(h.types("compose up -d"), "!Recreat")
+			h.e.Dials(t, "web", "db", "db")
+			wantSame("after the next up")
+		}
+	})
+}
+
 func TestMigrateKeepsAllAddressesIfARuleNamesOne(t *testing.T) {
 	t.Parallel()
 	eachWayToMove(t, func(t *testing.T, h ruledHost) {
 		t.Helper()
-		before := h.addresses()
-		h.types("iptables -I DOCKER-USER -i lan0 -m conntrack --ctstate NEW -j DROP")
-		h.types("iptables -I DOCKER-USER -i lan0 -d " + strings.Fields(before)[0] + " -j RETURN")
-		wantSame := func(when string) {
-			t.Helper()
-			if got := h.addresses(); got != before {
-				t.Fatalf("%s: web and db have %s, want %s", when, got, before)
-			}
-			h.e.Sees(t, h.e.LAN.Client, harness.Host4+":8080", harness.Client4)
-			wantDatabaseClosedToLAN(t, h.e)
-		}
-		wantSame("at first")
-
-		h.reads(h.failsToMove(dropOnWeft("input", "")), "Undoing", "!undoing failed")
-		h.types("nft delete table inet broken")
-		wantSame("after a rollback")
-		if h.network == "shop_default" {
-			h.reads(h.types("compose up -d"), "!Recreat")
-			h.types("compose down && compose --profile once up -d first && compose up -d && docker rm -f first")
-			before = h.addresses()
-		}
-
-		h.reads(h.types("weft migrate "+h.flags), "!Changes:")
+		wantSame := h.admitsOnlyWeb()
+		h.reads(h.types("weft migrate "+h.flags), "keep their addresses", "!Changes:")
 		wantSame("after the move")
-		h.types("weft migrate --undo " + strings.TrimPrefix(h.flags, "--in-place"))
+		if !harness.Nightly(t.Name() + ": the way back") {
+			return
+		}
+		h.undoesMove()
 		wantSame("after --undo")
 	})
 }
@@ -127,8 +151,10 @@ func TestMigrateNamesTheBridgeSoThatRulesMatch(t *testing.T) {
 		for _, code := range []string{"firewall-closes", "rule-differs", "rule-bypassed"} {
 			wantRemedy(t, h.e, code, "")
 		}
-		h.types("weft migrate --undo " + strings.TrimPrefix(h.flags, "--in-place"))
-		h.e.Must(t, "exec", "db", "/probe", "dial", "tcp", harness.Client4+":80")
+		if harness.Nightly(t.Name() + ": the way back") {
+			h.undoesMove()
+			h.e.Must(t, "exec", "db", "/probe", "dial", "tcp", harness.Client4+":80")
+		}
 	})
 }
 
@@ -137,12 +163,16 @@ func TestMigrateRollsBackIfContainersAreCutOff(t *testing.T) {
 	eachWayToMove(t, func(t *testing.T, h ruledHost) {
 		t.Helper()
 		for lost, command := range map[string]string{
-			"its gateway":    dropOnWeft("input", ""),
+			"its gateway":    dropOnWeft("input", "icmp type echo-request"),
 			"the DNS server": dropOnWeft("forward", ""),
 			"(web|db) on":    `nft 'table bridge broken { chain guard { type filter hook forward priority 0; policy drop; }; }'`,
 		} {
+			if lost != "the DNS server" && !harness.Nightly(t.Name()+": "+lost) {
+				continue
+			}
 			out := h.failsToMove(command)
 			h.types("nft delete table inet broken || nft delete table bridge broken")
+			h.e.Dials(t, "web", h.e.Address(t, "db", h.network), "db")
 			if !regexp.MustCompile("no longer reaches " + lost).MatchString(out) {
 				t.Errorf("want a lost path to %s, got:\n%s", lost, out)
 			}
