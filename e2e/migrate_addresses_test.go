@@ -64,9 +64,9 @@ func (u advisee) reachesAddedAddresses() {
 	u.e.Sees(u.t, u.e.Machine, vpnClient+":80", "vpn")
 }
 
-// answers runs weft migrate at a terminal, and gives the same answer to both questions.
+// answers runs weft migrate at a terminal, and gives the same answer to all questions.
 func (u advisee) answers(answer, flags string) string {
-	out, _ := u.shell(fmt.Sprintf(`(echo %[1]s; echo %[1]s) | script -qec "stty cols 10000; $0 migrate %s" /dev/null`, answer, flags))
+	out, _ := u.shell(fmt.Sprintf(`(echo %[1]s; echo %[1]s; echo %[1]s) | script -qec "stty cols 10000; $0 migrate %s" /dev/null`, answer, flags))
 	return strings.ReplaceAll(out, "\r", "")
 }
 
@@ -133,7 +133,7 @@ func allowAddressesInPlace(u advisee) {
 	out := u.answers("y", "--in-place")
 	u.reads(out, "now uses weft")
 	u.addsAddresses()
-	u.restoresRoute(out, "Changes: this host loses")
+	u.restoresRoute(out, "Closes: this host loses")
 	u.reachesAddedAddresses()
 
 	if harness.Nightly(u.t.Name() + ": the way back") {
@@ -208,7 +208,8 @@ func allowAddressesByHand(u advisee) {
 	u.reads(out, "pose as almost any host, so nothing was changed", "![y/N]")
 	write(out)
 
-	out = u.types("weft migrate")
+	u.reads(u.isRefused("weft migrate"), "Closes: this host loses its route", "nothing was changed")
+	out = u.answers("y", "")
 	u.addsAddresses()
 	for _, to := range []string{vpnClients, "0.0.0.0/0", "10.9.0.5/32"} {
 		u.restoresRoute(out, "loses its route to "+to)
@@ -225,7 +226,7 @@ func allowAddressesByConnect(u advisee) {
 	u.types("docker restart web vpn")
 	u.addsAddresses()
 	u.types("ip route replace " + vpnClients + " via " + u.e.Address(u.t, "vpn", "shared"))
-	out = u.types("weft migrate --network shared")
+	out = u.answers("y", "--network shared")
 	u.addsAddresses()
 	u.restoresRoute(out, "To restore")
 	u.reachesAddedAddresses()
@@ -235,7 +236,7 @@ func turnAntispoofingOff(u advisee) {
 	u.startsSendersProject()
 	u.reads(u.isRefused("weft migrate"), `write antispoof: "false" below networks.default.driver_opts`)
 	u.write(u.t, "compose.yaml", sendersProject+"    driver_opts: {antispoof: \"false\"}\n")
-	out := u.types("weft migrate")
+	out := u.answers("y", "")
 	u.addsAddresses()
 	u.restoresRoute(out, "To restore")
 	u.reachesAddedAddresses()

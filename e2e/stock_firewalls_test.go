@@ -25,7 +25,7 @@ func TestStockFirewallsRaiseNoAlarm(t *testing.T) {
 	t.Parallel()
 	t.Run("all but firewalld", func(t *testing.T) {
 		t.Parallel()
-		e := newStockHost(t, bootWithUFW, addFail2banIptables, addFail2banDockerUser, addFail2banNftables, addLibvirt, addSwarmIngress)
+		e := newStockHost(t, bootWithUFW, addFail2banIptables, addFail2banDockerUser, addFail2banNftables, addCrowdSec, addLibvirt, addK3s, addSwarmIngress)
 		typeManualsRules(t, e, "tables ", "nft ", "ufw ")
 		startTailscale(t, e).wantNoAlarmInEitherOrder(t)
 	})
@@ -39,6 +39,20 @@ func TestStockFirewallsRaiseNoAlarm(t *testing.T) {
 		e := newFirewalldHost(t)
 		typeManualsRules(t, e, "firewall-cmd")
 		startTailscale(t, e).wantNoAlarmInEitherOrder(t)
+	})
+	t.Run("Docker's nftables backend", func(t *testing.T) {
+		harness.OnlyNightly(t, "another engine")
+		if harness.Suite.Version.Major < 29 {
+			harness.Note("left to ENGINE=29: %s", t.Name())
+			t.Skip("earlier engines have no nftables backend")
+		}
+		t.Parallel()
+		e := harness.NewEngineWith(t, map[string]any{"firewall-backend": "nftables"}, func(e *harness.Engine) {
+			e.Net(t, "sysctl", "-w", "net.ipv4.ip_forward=1") // This backend does not turn it on.
+		})
+		e.InstallPlugin(t)
+		addFail2banNftables(t, e)
+		wantNoAlarm(t, e, "shop", func() {})
 	})
 	t.Run("the manual's rules", func(t *testing.T) {
 		harness.OnlyNightly(t, "on a host of their own")
@@ -57,6 +71,8 @@ func TestStockFirewallsRaiseNoAlarm(t *testing.T) {
 		"fail2ban in INPUT":       addFail2banIptables,
 		"fail2ban in DOCKER-USER": addFail2banDockerUser,
 		"fail2ban with nftables":  addFail2banNftables,
+		"CrowdSec":                addCrowdSec,
+		"k3s":                     addK3s,
 		"libvirt":                 addLibvirt,
 		"swarm":                   addSwarmIngress,
 	} {
@@ -99,9 +115,7 @@ func wantNoAlarm(t *testing.T, e *harness.Engine, project string, arrange func()
 		t.Fatalf("got %v:\n%s", err, out)
 	}
 	for _, line := range differenceLine.FindAllString(out, -1) {
-		if !strings.HasPrefix(line, "Changes: ") || !strings.Contains(line, ruleAgainstTailnet) { // That rule does begin to apply.
-			t.Errorf("false alarm: %s", line)
-		}
+		t.Errorf("false alarm: %s", line)
 	}
 	p.requireOnWeft(t, project+"_default")
 	e.Sees(t, e.LAN.Client, harness.Host4+":8080", harness.Client4)
@@ -137,7 +151,9 @@ func typeManualsRules(t *testing.T, e *harness.Engine, programs ...string) {
 	e.Net(t, "nft", debianNftables)
 	for _, program := range programs {
 		for _, rule := range printedRulesWith(t, program) {
-			typeRule(t, e, rule)
+			if !strings.Contains(rule, ruleAgainstTailnet) { // That rule does close a path once the project has moved.
+				typeRule(t, e, rule)
+			}
 		}
 	}
 }
@@ -185,6 +201,13 @@ func addFail2banDockerUser(t *testing.T, e *harness.Engine) {
 func addFail2banNftables(t *testing.T, e *harness.Engine) {
 	t.Helper()
 	loadRules(t, e, stockFile(t, "fail2ban.nft"), "nft", "-f", "-")
+}
+
+func addCrowdSec(t *testing.T, e *harness.Engine) {
+	t.Helper()
+	e.Net(t, "sh", "-ec", "ipset create crowdsec-blacklists-0 hash:net timeout 14400; ipset add crowdsec-blacklists-0 203.0.113.66")
+	loadRules(t, e, stockFile(t, "crowdsec.v4"), "iptables-restore", "--noflush")
+	loadRules(t, e, stockFile(t, "crowdsec.nft"), "nft", "-f", "-")
 }
 
 // addLibvirt adds the bridge and the rules of libvirt's network "default".

@@ -3,11 +3,16 @@ package migrate
 import (
 	"context"
 	"slices"
+
+	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 )
 
 // NeedsConsent reports whether the move to weft may change a path, so that a person has to agree. The way back is never
-// refused, and neither is the end of a move that has stopped the project already.
+// refused. Only an opening counts in a repeated run, because the project may be down.
 func (p *Plan) NeedsConsent() bool {
+	if p.resumed != nil {
+		return !p.options.Undo && slices.ContainsFunc(p.prediction.Notes, compare.Opens.Begins)
+	}
 	return !p.options.Undo && p.prediction.NeedsConsent()
 }
 
