@@ -37,7 +37,18 @@ func (q *leaseRequest) advise(lan lanRecords) error {
 		return adviseOnRefusedMAC(q.failure, fixed, q.record.Station.MAC)
 	}
 	return fmt.Errorf("%w; if the server reserves %s for a MAC address, run `weft address reserve CONTAINER %[2]s MAC`",
-		adviseStatic(q.failure, fixed), fixed)
+		adviseStatic(adviseOnRoutersReservation(q.failure, q.record.Station.MAC), fixed), fixed)
+}
+
+// adviseOnRoutersReservation names the reservation that may be why a server offers another address. The offer does not
+// say whether it is one.
+func adviseOnRoutersReservation(refusal error, mac [6]byte) error {
+	offered, ok := dhcp.OfferedInstead(refusal)
+	if !ok || !offered.Is4() {
+		return refusal
+	}
+	return fmt.Errorf("%w; if the router reserves %s for MAC address %s, give the container that address, or change the reservation",
+		refusal, offered, macText(mac))
 }
 
 func adviseStatic(refusal error, a netip.Addr) error {
@@ -45,6 +56,7 @@ func adviseStatic(refusal error, a netip.Addr) error {
 }
 
 func adviseOnRefusedMAC(refusal error, a netip.Addr, mac [6]byte) error {
+	refusal = adviseOnRoutersReservation(refusal, mac)
 	return fmt.Errorf("MAC address %s: %w; if the container ran on another host, run `weft address forget %s` there "+
 		"(networks with --ipam-opt client_id=mac do not need that); if the server has no reservation for it, add one, or run "+
 		"`weft address static %[3]s` for an address outside its range, or change --ip", macText(mac), refusal, a)

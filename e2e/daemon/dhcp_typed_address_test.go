@@ -3,11 +3,18 @@
 package daemon
 
 import (
+	"errors"
+	"fmt"
 	"net/netip"
+	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
+	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/testutil/releasetest"
+	"github.com/weftnet/weft/internal/testutil/servetest"
 )
 
 // TestTypedAddressWinsOverIdleLeaseAtEachServer checks that real servers grant an address after weft's release.
@@ -73,8 +80,55 @@ func TestTypedAddressIsRefusedIfServerReservesAnotherForMAC(t *testing.T) {
 	dhcptest.Start(t, dhcptest.Dnsmasq, l.router, l.config)
 	pool := l.startWithNetwork(`"dhcp":"lan0"`)
 	l.contains("the first start", l.runOnce(pool, "nas", typed, mac), reserved)
-	l.contains("the second start", l.runOnce(pool, "nas", typed, mac), reserved)
+	l.contains("the second start", l.runOnce(pool, "nas", typed, mac), adviceOnReservation(reserved, mac))
 	l.want("the reserved address", l.runOnce(pool, "nas", reserved, mac), "")
+}
+
+// The container has no --mac-address, and the router knows it by its name.
+func TestErrorNamesRoutersReservationWithoutChosenMAC(t *testing.T) {
+	t.Parallel()
+	const reserved, typed = "10.77.0.170", "10.77.0.160"
+	l := newLAN(t)
+	l.config.Reservations = []dhcptest.Reservation{{Name: "nas", Address: netip.MustParseAddr(reserved)}}
+	dhcptest.Start(t, dhcptest.Dnsmasq, l.router, l.config)
+	pool := l.startWithNetwork(`"dhcp":"lan0"`)
+	l.contains("the start", l.runOnce(pool, "nas", typed, ""), "if the router reserves "+reserved)
+}
+
+// adviceOnReservation returns the words in which an error names the server's reservation.
+func adviceOnReservation(address, mac string) string {
+	return fmt.Sprintf("if the router reserves %s for MAC address %s, give the container that address", address, mac)
+}
+
+// Release 1.2.0 starts such a container, which then stays down after the upgrade and a reboot.
+func TestErrorNamesRoutersReservationAfterUpgradeAndReboot(t *testing.T) {
+	t.Parallel()
+	before := releasetest.Build(t, releasetest.ThirdStable)
+	const reserved, typed, mac = "10.77.0.170", "10.77.0.160", "02:00:00:00:00:33"
+	h := downgradeHost{newLAN(t)}
+	h.config.Reservations = []dhcptest.Reservation{{MAC: mac, Address: netip.MustParseAddr(reserved)}}
+	dhcptest.Start(t, dhcptest.Dnsmasq, h.router, h.config)
+	h.serve(before)
+	pool, subnet, gateway := h.pool("10.77.0.0/24", `"dhcp":"lan0"`)
+	h.network(subnet, gateway)
+	h.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"MacAddress":%q},"Options":{}}`,
+		netID, servetest.HexID("first run"), h.request(pool, typed, "nas"), mac))
+	h.serve(servetest.Program)
+
+	// After a reboot, the container and the records of endpoints are gone, and the boot ID is another.
+	h.Kill()
+	h.host.Exec("sh", "-ec", `rm "$0"/run-*.db; ip link del "$1"`, h.dir, record.PeerEnd(servetest.HexID("first run")))
+	records, err := store.Open(filepath.Join(h.dir, "weft.db"), store.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(records.Set(t.Context(), "host/boot", []byte("earlier")), records.Close()); err != nil {
+		t.Fatal(err)
+	}
+	h.start()
+	h.release(pool, typed) // Docker cleans up the endpoint of the previous boot.
+	h.contains("after the reboot", h.runOnce(pool, "nas", typed, mac), adviceOnReservation(reserved, mac))
+	h.want("the reserved address", h.runOnce(pool, "nas", reserved, mac), "")
 }
 
 // udhcpd holds the offer from which weft has learnt the subnet. With a range of two, it is one of the typed addresses.

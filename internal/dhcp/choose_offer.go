@@ -47,7 +47,7 @@ func (x *exchange) anyOffer(want netip.Addr) func(serverReply) (bool, error) {
 			return false, nil
 		}
 		if got := a.lease.Address.Addr(); want.IsValid() && got != want {
-			return false, x.refusal(want.String(), a.lease, "it offers "+got.String()+" instead")
+			return false, &otherOfferError{x.refusal(want.String(), a.lease, "it offers "+got.String()+" instead"), got}
 		}
 		return true, nil
 	}
@@ -144,6 +144,23 @@ func RefusedByGrantor(err error, l Lease) bool {
 	refusal, ok := errors.AsType[*refusalError](err)
 	return ok && refusal.reply.server() == l.server()
 }
+
+// OfferedInstead returns the address that a server has offered in place of the requested one, if that is the error.
+func OfferedInstead(err error) (netip.Addr, bool) {
+	offer, ok := errors.AsType[*otherOfferError](err)
+	if !ok {
+		return netip.Addr{}, false
+	}
+	return offer.address, true
+}
+
+// otherOfferError is a refusal that consists in the offer of another address.
+type otherOfferError struct {
+	error
+	address netip.Addr
+}
+
+func (e *otherOfferError) Unwrap() error { return e.error }
 
 // timeoutError returns the error for a timeout. If the caller has canceled the call, the error wraps context.Canceled
 // instead of ErrSilent.
