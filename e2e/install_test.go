@@ -154,7 +154,7 @@ func installOverRelease(t *testing.T, commit string) {
 	h.prints(t, "install --docker-socket", "nothing is changed")
 	h.wantManual(t)
 
-	h.prints(t, "uninstall --all", "exit status 1: weft: plugin weft:latest: networks use it; move them back with weft migrate")
+	h.prints(t, "uninstall --all", "exit status 1: weft: plugin weft:latest: networks use it: net1; to move back")
 	h.Must(t, "rm", "-f", "web")
 	h.Must(t, "network", "rm", "net1")
 	h.wantUninstallRespectsLock(t)

@@ -81,16 +81,14 @@ func (p program) removePlugin(ctx context.Context, client docker.Client, plugin 
 	if err != nil {
 		return err
 	}
-	if err := p.checkMovedProjects(e, plugin); err != nil {
+	peers := p.gossipPeers(ctx, plugin)
+	if err := cmp.Or(p.checkMovedProjects(e, plugin), p.checkNetworksGone(e, plugin)); err != nil {
+		return p.withLeaveAdvice(err, plugin, peers)
+	}
+	if err := runner.Run(ctx, install.Remove(plugin)...); err != nil {
 		return err
 	}
-	list, err := install.Remove(plugin, e.Networks)
-	if err != nil {
-		return err
-	}
-	if err := runner.Run(ctx, list...); err != nil {
-		return err
-	}
+	p.printNote(p.forgetAdvice(peers))
 	return runner.Run(ctx, steps.Check(client.Sync)) // If this fails, the removal cannot be undone.
 }
 

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -69,6 +70,9 @@ type HostConfig struct {
 	PublishAllPorts, Privileged bool                  `json:",omitempty"`
 	CapAdd, Links               []string              `json:",omitempty"`
 	DNS, ExtraHosts             []string              `json:",omitempty"`
+	// PidMode and IpcMode are container:ID for the namespace of another container.
+	PidMode, IpcMode string                        `json:",omitempty"`
+	Devices          []struct{ PathOnHost string } `json:",omitempty"`
 }
 
 // PortMap has the host's side of ports such as 80/tcp.
@@ -98,6 +102,39 @@ func (c Container) Detached() bool {
 func (c Container) SharesNetworkOf(other Container) bool {
 	mode := c.HostConfig.NetworkMode
 	return mode == "container:"+other.ID || mode == "container:"+other.Name
+}
+
+// SharesProcessesOf reports whether the container was created with --pid container:OTHER.
+func (c Container) SharesProcessesOf(other Container) bool {
+	mode := c.HostConfig.PidMode
+	return mode == "container:"+other.ID || mode == "container:"+other.Name
+}
+
+// SharesNamespaceOf reports whether the container is in the network, PID or IPC namespace of another one.
+func (c Container) SharesNamespaceOf(other Container) bool {
+	owners := c.NamespaceOwners()
+	return slices.Contains(owners, other.ID) || slices.Contains(owners, other.Name)
+}
+
+// NamespaceOwners returns the IDs or names of the containers whose namespaces the container joins.
+func (c Container) NamespaceOwners() (owners []string) {
+	for _, mode := range []string{c.HostConfig.NetworkMode, c.HostConfig.PidMode, c.HostConfig.IpcMode} {
+		if owner, shared := strings.CutPrefix(mode, "container:"); shared {
+			owners = append(owners, owner)
+		}
+	}
+	return owners
+}
+
+// IsSwarmTask reports whether a swarm has created the container, and replaces it if it ends.
+func (c Container) IsSwarmTask() bool { return c.Config.Labels["com.docker.swarm.task.id"] != "" }
+
+// WhyDown returns the error of a stopped container's last start, or else its exit code.
+func (c Container) WhyDown() string {
+	if c.State.Error != "" {
+		return strings.Join(strings.Fields(c.State.Error), " ")
+	}
+	return fmt.Sprintf("exit code %d", c.State.ExitCode)
 }
 
 // Restarts reports whether the container has a restart policy.

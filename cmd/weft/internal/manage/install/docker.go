@@ -78,24 +78,24 @@ func createFromCopy(ctx context.Context, client docker.Client, name, bundle stri
 	return client.Step("plugin", "create", name, dir).Do(ctx)
 }
 
-// Remove returns the steps that remove a plugin with its records. It refuses if one of the networks uses the plugin.
-// The caller must hold the plugin's lock.
-func Remove(p *engine.Managed, networks []engine.Network) ([]steps.Step, error) {
-	var used []string
+// NetworksOf returns the networks whose driver or IPAM driver is the plugin, sorted by name.
+func NetworksOf(p *engine.Managed, networks []engine.Network) (used []engine.Network) {
 	for _, n := range networks {
 		if withTag(n.Driver) == p.Name || withTag(n.IPAM.Driver) == p.Name {
-			used = append(used, n.Name)
+			used = append(used, n)
 		}
 	}
-	if len(used) > 0 {
-		slices.Sort(used)
-		return nil, fmt.Errorf("plugin %s: networks use it; move them back with weft migrate --undo --network NAME, "+
-			"or remove their containers, then type %s", p.Name, steps.Line("docker network rm", used...))
-	}
+	slices.SortFunc(used, func(a, b engine.Network) int { return strings.Compare(a.Name, b.Name) })
+	return used
+}
+
+// Remove returns the steps that remove a plugin with its records. No network may use it, and the caller must hold its
+// lock.
+func Remove(p *engine.Managed) []steps.Step {
 	var list []steps.Step
 	if p.Enabled {
 		disable := docker.DisableStep(p, p.Name)
 		list = append(list, disable.UndoneBy(docker.EnableStep(p, p.Name)))
 	}
-	return append(list, docker.APIStep(p.Remove, "plugin", "rm", "-f", p.Name)), nil
+	return append(list, docker.APIStep(p.Remove, "plugin", "rm", "-f", p.Name))
 }

@@ -108,12 +108,12 @@ func TestZonesThatTheUserChoseStay(t *testing.T) {
 	}
 }
 
-func TestRemoveNamesNetworksOfBothDrivers(t *testing.T) {
+func TestPluginHasNetworksOfBothDrivers(t *testing.T) {
 	networks := []engine.Network{{Name: "lan", Driver: "weft:latest"}, {Name: "addresses", Driver: "bridge"}, {Name: "other", Driver: "weft:2"}}
 	networks[1].IPAM.Driver = "weft"
-	_, err := Remove(&engine.Managed{Name: "weft:latest"}, networks)
-	if err == nil || !strings.HasSuffix(err.Error(), "docker network rm addresses lan") {
-		t.Errorf("got %v, want a refusal with two networks", err)
+	used := NetworksOf(&engine.Managed{Name: "weft:latest"}, networks)
+	if len(used) != 2 || used[0].Name != "addresses" || used[1].Name != "lan" {
+		t.Errorf("got %v, want addresses and lan", used)
 	}
 }
 

@@ -57,6 +57,9 @@ func (p Plugin) Instance() string {
 // ForSwarm reports whether the plugin has SCOPE=global.
 func (p Plugin) ForSwarm() bool { return strings.EqualFold(p.setting("SCOPE"), "global") }
 
+// UsesEtcd reports whether the plugin has the setting STORE.
+func (p Plugin) UsesEtcd() bool { return p.setting("STORE") != "" }
+
 // HasDockerSocket reports whether the plugin has been given Docker's socket.
 func (p Plugin) HasDockerSocket() bool {
 	for _, mount := range p.Config.Mounts {

@@ -50,6 +50,12 @@ func (p *Plan) checkNetwork(ctx context.Context) error {
 	return err
 }
 
+// CanUndo reports whether --undo --network accepts a network of the plugin.
+func CanUndo(n engine.Network, plugin string) bool {
+	definition := network{Name: n.Name, Driver: n.Driver, Settings: n.Settings}
+	return samePlugin(n.Driver, plugin) && n.Scope == "local" && n.Labels.ComposeProject == "" && definition.settingOnlyForWeft() == ""
+}
+
 // checkSameOptions refuses options that a network on weft does not have, because that takes an update.
 func (p *Plan) checkSameOptions() error {
 	from := p.move.From
@@ -90,7 +96,7 @@ func (n network) checkContainer(c engine.Container) error {
 	switch {
 	case c.State.Running && c.HostConfig.AutoRemove:
 		return fmt.Errorf("container %s has --rm, so stopping would remove it; stop it yourself, and run it again afterwards", c.Name)
-	case c.State.Running && isSwarmTask(c):
+	case c.State.Running && c.IsSwarmTask():
 		return fmt.Errorf("container %s is a swarm's task; first type: %s", c.Name, steps.Line("docker", "network", "disconnect", n.Name, c.Name))
 	case c.State.Paused:
 		return fmt.Errorf("container %s is paused; type: docker unpause %[1]s", c.Name)
@@ -103,8 +109,6 @@ func (n network) checkContainer(c engine.Container) error {
 	}
 	return nil
 }
-
-func isSwarmTask(c engine.Container) bool { return c.Config.Labels["com.docker.swarm.task.id"] != "" }
 
 // namedByID reports whether a container was created with the network's ID, or its beginning. Docker 26 to 29 look
 // that up at each start.

@@ -17,7 +17,7 @@ func (p *Plan) runs(m member) bool { return p.lastSeen[m.ID].State.Running }
 // mustKeepRunning reports whether a stop would harm a member. The plan refuses such a one, but it can come later.
 func (p *Plan) mustKeepRunning(m member) bool {
 	c := p.lastSeen[m.ID]
-	return c.State.Running && (c.HostConfig.AutoRemove || c.State.Paused || isSwarmTask(c))
+	return c.State.Running && (c.HostConfig.AutoRemove || c.State.Paused || c.IsSwarmTask())
 }
 
 // toRestart returns the members that the move stops and starts.
