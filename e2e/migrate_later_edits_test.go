@@ -37,7 +37,7 @@ func TestMigrateUndoAfterFormatter(t *testing.T) {
 	p.migrate(t, "--in-place --yes", "<nil>")
 	text := strings.ReplaceAll(formatted, " # added by weft migrate", "")
 	p.write(t, "compose.yaml", text)
-	p.migrate(t, "--undo --yes", `write "driver: bridge" there and "driver: default" under its ipam`, "Nothing was changed")
+	p.migrate(t, "--undo --yes", `write "driver: bridge" there and "driver: default" under its ipam`, "nothing was changed", "exit status 1")
 	text = strings.Replace(text, "driver: "+harness.Driver, "driver: bridge", 1)
 	text = strings.Replace(text, "driver: "+harness.Driver, "driver: default", 1)
 	p.write(t, "compose.yaml", text)

@@ -186,6 +186,9 @@ func (sc Scope) await(ctx context.Context, probes []Probe) (healthPending bool, 
 		}
 		expired := time.Now().After(deadline)
 		healthPending, err = sc.RunProbes(ctx, probes, all, expired)
+		if sc.Dependents != nil {
+			err = cmp.Or(err, sc.Dependents.Round(ctx, all, expired))
+		}
 		if err == nil || expired {
 			return healthPending, err
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/dependents"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -25,6 +26,8 @@ type Scope struct {
 	Identify func(engine.Container) (replica, service string)
 	Undo     bool          // whether the networks move back to Docker's drivers, which no difference prevents
 	Wait     time.Duration // how long names and ports may take to work again
+	// Dependents starts the other containers that have failed because of the move, while Verify waits. It may be nil.
+	Dependents *dependents.Recovery
 
 	Docker    docker.Client
 	Superuser bool // whether the namespaces of containers can be entered

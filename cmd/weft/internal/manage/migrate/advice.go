@@ -46,6 +46,14 @@ func (p *Plan) composeCommand(args ...string) string {
 	return p.composeCommandFor(p.files.base, args...)
 }
 
+// applyCommand returns the command that applies the project's files to a container, which stays stopped if it is.
+func (p *Plan) applyCommand(c engine.Container) string {
+	if !c.State.Running {
+		return p.composeCommand("up", "--no-start", c.Service)
+	}
+	return p.composeCommand("up", "-d", c.Service)
+}
+
 // upCommand returns the command that starts the project after the change.
 func (p *Plan) upCommand() string {
 	if p.usesOverride() {

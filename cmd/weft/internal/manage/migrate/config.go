@@ -16,7 +16,9 @@ type config struct {
 	Name     string // Compose 1 omits it.
 	Services map[string]service
 	Networks map[string]network
-	Volumes  map[string]struct{ Name string }
+	Volumes  map[string]namedVolume
+	Secrets  map[string]fileSource
+	Configs  map[string]fileSource
 	unset    []string // the variables that have no value
 
 	portReaders map[string]string // why Docker must know the ports of the present containers, by service
@@ -40,6 +42,22 @@ type service struct {
 	Profiles    []string
 	Scale       any
 	Deploy      struct{ Replicas any }
+
+	Secrets, Configs []fileReference
+	Devices          []volume // They have the same syntax.
+	Provider         any
+	PreStart         []hook `json:"pre_start"`
+	PostStart        []hook `json:"post_start"`
+	PreStop          []hook `json:"pre_stop"`
+}
+
+// hook is a command that Compose runs around a start or a stop. Only one of pre_start can have its own image.
+type hook struct{ Image string }
+
+// namedVolume is an entry of a project's volumes.
+type namedVolume struct {
+	Name    string
+	Options map[string]string `json:"driver_opts"`
 }
 
 // dependency is an entry of depends_on.
@@ -76,7 +94,17 @@ func (p *port) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
-type volume struct{ Source, Target string }
+type volume struct {
+	Type, Source, Target string
+	Bind                 *struct {
+		CreateHostPath *bool `json:"create_host_path"`
+	}
+}
+
+// needsSource reports whether a mount is known to fail without its source. For the short syntax, Docker creates that.
+func (v volume) needsSource() bool {
+	return v.Type == "bind" && (v.Bind == nil || v.Bind.CreateHostPath != nil && !*v.Bind.CreateHostPath)
+}
 
 // UnmarshalJSON also reads the short syntax, which Compose 1 prints.
 //

@@ -153,8 +153,6 @@ func (p *Plan) stoppedNote() []string {
 // nothingToDo says why the plan is empty.
 func (p *Plan) nothingToDo() string {
 	switch {
-	case p.options.Undo && p.config.looksMigrated():
-		return "Nothing was changed: the project " + p.config.Name + " needs the edits above first."
 	case p.options.Undo:
 		return "Nothing to undo: the project " + p.config.Name + " is not migrated."
 	case len(p.missedDefaultsWarning()) > 0:

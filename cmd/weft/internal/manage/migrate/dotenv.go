@@ -37,6 +37,11 @@ func (o Options) envFiles() []string {
 // variable returns one of Compose's own settings, from the environment or else from the env files. It ignores the
 // line that weft added.
 func (o Options) variable(dir, name string) string {
+	return cmp.Or(o.Env(name), o.fileVariables(dir)[name])
+}
+
+// fileVariables returns the variables of the env files, or else of the .env in a directory.
+func (o Options) fileVariables(dir string) map[string]string {
 	files := o.envFiles()
 	if len(files) == 0 {
 		files = []string{filepath.Join(dir, ".env")}
@@ -46,7 +51,7 @@ func (o Options) variable(dir, name string) string {
 		text, _ := readFile(file) // Compose reports a file that it needs and cannot read.
 		maps.Copy(values, o.parseDotEnv(withoutList(text), values))
 	}
-	return cmp.Or(o.Env(name), values[name])
+	return values
 }
 
 // parseDotEnv returns the variables that a text sets. They may refer to the environment and to earlier ones. Compose

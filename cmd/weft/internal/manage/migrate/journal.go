@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/dependents"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
@@ -25,6 +26,8 @@ type journal struct {
 	Completed []string         `json:"completed,omitempty"` // the replicas that had exited with success
 	Unset     []string         `json:"unset,omitempty"`     // the variables that had no value
 	Baseline  compare.Baseline `json:"baseline,omitzero"`
+
+	Others []dependents.Other `json:"others,omitempty"` // the host's other containers that ran
 }
 
 func (p *Plan) journalPath() string {
@@ -148,6 +151,7 @@ func (p *Plan) writeJournal(probes []compare.Probe) error {
 		}
 	}
 	j.Baseline = p.baseline
+	j.Others = p.watch.Others
 	j.Unset = p.config.unset
 	return safefile.WriteJSON(p.journalPath(), j)
 }

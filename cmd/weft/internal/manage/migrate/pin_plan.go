@@ -113,6 +113,9 @@ func (pin *PinPlan) prepare(ctx context.Context) error {
 	if err := p.checkContainers(ctx); err != nil {
 		return err
 	}
+	if err := p.checkStartable(ctx); err != nil {
+		return err
+	}
 	return p.checkUnappliedEdits(ctx)
 }
 

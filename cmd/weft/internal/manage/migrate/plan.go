@@ -16,6 +16,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/portreader"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/dependents"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/driver/status"
@@ -78,6 +79,7 @@ type Plan struct {
 	grants  []compare.Grant
 
 	stopped docker.StoppedPlugins
+	watch   dependents.Watch
 }
 
 // NewPlan reads a project and its containers. It changes nothing, but locks the project until [Plan.Close].
@@ -164,6 +166,10 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	if err := p.checkContainers(ctx); err != nil {
 		return err
 	}
+	if err := p.checkStartable(ctx); err != nil {
+		return err
+	}
+	p.noteHooks()
 	p.noteInitJobs()
 	p.noteIrreversible()
 	return p.checkUnappliedEdits(ctx)

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/dependents"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -106,14 +107,7 @@ func (p *Plan) checkOthers(ctx context.Context) error {
 		}
 		return outsidersError(p.options.Docker.Socket, network, !p.config.declaresSubnet(network), outsiders)
 	}
-	for _, other := range others {
-		for _, c := range p.containers {
-			if other.SharesNetworkOf(c) {
-				return fmt.Errorf("container %s uses the network of %s, but is no service of this project; remove it, and create it again afterwards", other.Name, c.Name)
-			}
-		}
-	}
-	return nil
+	return dependents.CheckRecreation(ctx, p.options.Docker, others, p.containers)
 }
 
 // readRestorableMACs fills in the fixed MAC addresses of containers, and refuses one that no connect would restore.
@@ -150,11 +144,10 @@ func (p *Plan) checkContainers(ctx context.Context) error {
 		if _, err := p.options.Docker.Inspect(ctx, engine.Images, []string{name}, &images); err != nil {
 			return err
 		}
-		what := differentImage
-		if len(images) > 0 {
-			what = p.config.difference(c, images[0])
+		if len(images) == 0 {
+			return fmt.Errorf("container %s cannot be created again, because the image %s is missing; %s", c.Name, name, p.differenceAdvice(c, differentImage, name))
 		}
-		if what != "" {
+		if what := p.config.difference(c, images[0]); what != "" {
 			return fmt.Errorf("container %s differs from the project in %s; %s", c.Name, what, p.differenceAdvice(c, what, name))
 		}
 		if target := p.config.droppedVolume(c, images[0]); target != "" && !p.compose.v1 {
@@ -174,10 +167,7 @@ func (p *Plan) checkContainers(ctx context.Context) error {
 
 // differenceAdvice says how to make a container and its service agree. what is the result of config.difference.
 func (p *Plan) differenceAdvice(c engine.Container, what, imageName string) string {
-	apply := p.composeCommand("up", "-d", c.Service)
-	if !c.State.Running {
-		apply = p.composeCommand("up", "--no-start", c.Service)
-	}
+	apply := p.applyCommand(c)
 	if what == differentImage && imageName == c.Config.Image {
 		id := fmt.Sprintf("%.12s", strings.TrimPrefix(c.Image, "sha256:"))
 		return fmt.Sprintf("for the newer image, first type: %s; to keep the present one: %s", apply, dockerCommand("tag", id, imageName))

@@ -97,6 +97,10 @@ func (p *Plan) checkUnsetVariables(ctx context.Context) error {
 			return nil
 		}
 	}
+	return p.unsetVariablesError(unset)
+}
+
+func (p *Plan) unsetVariablesError(unset []string) error {
 	return fmt.Errorf("the project uses variables that are not set: %s; write them into .env (NAME= if empty), "+
 		"or pass them on: %s", strings.Join(unset, ","), p.options.commandWithVariables(unset))
 }

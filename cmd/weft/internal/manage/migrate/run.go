@@ -14,8 +14,20 @@ import (
 )
 
 // Run carries the plan out, and returns the lines that report the result. If a step fails, it goes back.
+// The error, or else the last line, names the other containers that ran before and do not run now.
 func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, err error) {
+	if p.Recreates() && !runner.DryRun {
+		if err := p.recordOthers(ctx); err != nil {
+			return nil, err
+		}
+	}
+	report, err = p.run(ctx, runner)
+	return p.withOthersDown(ctx, report, err)
+}
+
+func (p *Plan) run(ctx context.Context, runner steps.Runner) (report []string, err error) {
 	scope := p.config.scope(p.options, p.rules)
+	scope.Dependents = p.watch.NewRecovery(runner)
 	var probes []compare.Probe
 	if p.resumed != nil {
 		probes = p.resumedProbes()
@@ -32,7 +44,13 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 	} else {
 		list = p.migrateSteps(verify)
 	}
+	if p.Recreates() {
+		list = slices.Insert(list, 0, onFailure(p.restoreDependents(runner)))
+	}
 	list = p.withJournal(probes, list)
+	if len(list) == 0 && p.options.Undo && p.config.looksMigrated() {
+		return nil, fmt.Errorf("nothing was changed: the project %s needs the edits above first", p.config.Name)
+	}
 	if len(list) == 0 {
 		return append([]string{p.nothingToDo()}, p.stoppedNote()...), nil
 	}

@@ -46,13 +46,18 @@ func (p *Plan) outdatedContainers(ctx context.Context) (names []string, known bo
 	if p.resumed != nil {
 		return nil, false
 	}
-	dryRun := p.withProfiles(p.compose).withFiles(p.filesBefore()).with("--dry-run", "--progress", "plain", "up", "--no-start")
-	out, progress, err := p.limitedTo(dryRun, p.containers).outputs(ctx)
+	out, progress, err := p.dryRunOfUp().outputs(ctx)
 	for _, match := range wouldRecreate.FindAllStringSubmatch(string(out)+progress, -1) {
 		names = append(names, match[1])
 	}
 	slices.Sort(names)
 	return slices.Compact(names), err == nil
+}
+
+// dryRunOfUp returns a command that only shows how Compose would create the containers from the present files.
+func (p *Plan) dryRunOfUp(flags ...string) compose {
+	up := p.withProfiles(p.compose).withFiles(p.filesBefore()).with("--dry-run", "--progress", "plain", "up", "--no-start")
+	return p.limitedTo(up.with(flags...), p.containers)
 }
 
 // omittedEnvFile returns a file of variables that a container was started with, if the command names none.

@@ -1,6 +1,7 @@
 package netmove
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -26,6 +27,7 @@ func (p *Plan) awaitMembers(ctx context.Context, runner steps.Runner, n network)
 	tries := restartTries{limit: len(p.move.Members)}
 	deadline := time.Now().Add(p.options.Wait)
 	passed := 0
+	dependents := p.others().NewRecovery(runner)
 	for round := 1; supervise.Sleep(ctx, compare.ProbeInterval); round++ {
 		if round == quietRounds {
 			_, _ = fmt.Fprintf(runner.Out, "Waiting up to %v for the containers to run, be healthy, and answer as before.\n", p.options.Wait)
@@ -34,12 +36,14 @@ func (p *Plan) awaitMembers(ctx context.Context, runner steps.Runner, n network)
 			return false, err
 		}
 		expired := time.Now().After(deadline)
+		dependentErr := dependents.Round(ctx, p.listed, expired)
 		failed := p.failedMembers()
 		passed++
 		switch {
 		case len(failed) == 0:
 			restarted := p.restartCutOffSidecars(ctx, runner)
 			healthPending, err = p.runProbes(ctx, p.move.Probes, expired)
+			err = cmp.Or(err, dependentErr)
 			if err != nil || restarted {
 				passed = 0
 			}
@@ -89,7 +93,7 @@ func (p *Plan) othersAreReady(ctx context.Context) bool {
 }
 
 func (p *Plan) failure(m member) error {
-	return fmt.Errorf("%s no longer runs (%s)", m.Name, whyDown(p.lastSeen[m.ID]))
+	return fmt.Errorf("%s no longer runs (%s)", m.Name, p.lastSeen[m.ID].WhyDown())
 }
 
 // restartTries limits how often failed members are started again. The same members get one try before the wait has

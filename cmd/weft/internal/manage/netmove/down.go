@@ -46,6 +46,9 @@ func (p *Plan) describeDown(ctx context.Context) string {
 		clauses = append(clauses, fmt.Sprintf("%s had the network of a container that has stopped since; once that runs, type: %s",
 			strings.Join(names, ", "), steps.Line("docker restart", names...)))
 	}
+	if others := p.others().DescribeDown(ctx); others != "" {
+		clauses = append(clauses, others)
+	}
 	return strings.Join(clauses, "; ")
 }
 
@@ -89,14 +92,7 @@ func (p *Plan) describeFailed(ctx context.Context) []string {
 	}
 	var reasons []string
 	for _, m := range failed {
-		reasons = append(reasons, fmt.Sprintf("%s is down (%s)", m.Name, whyDown(p.lastSeen[m.ID])))
+		reasons = append(reasons, fmt.Sprintf("%s is down (%s)", m.Name, p.lastSeen[m.ID].WhyDown()))
 	}
 	return []string{strings.Join(reasons, ", ") + "; correct the cause, and type: " + steps.Line("docker start", names...)}
-}
-
-func whyDown(c engine.Container) string {
-	if c.State.Error != "" {
-		return strings.Join(strings.Fields(c.State.Error), " ")
-	}
-	return fmt.Sprintf("exit code %d", c.State.ExitCode)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/dependents"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/internal/handover"
@@ -36,6 +37,8 @@ type journal struct {
 	Stopped time.Time `json:",omitzero"`
 	// Ended has the members that ran, and have been removed or have finished since.
 	Ended []member `json:",omitempty"`
+	// Others has the host's other containers that ran.
+	Others []dependents.Other `json:",omitempty"`
 }
 
 func (j journal) leavesWeft() bool { return j.To.compared().BuiltIn() }
@@ -141,6 +144,11 @@ func (p *Plan) writeJournal(ctx context.Context) error {
 	if err := p.leaveClosed(ctx); err != nil {
 		return err
 	}
+	others, err := dependents.Record(ctx, p.options.Docker, p.containers, p.move.Others)
+	if err != nil {
+		return err
+	}
+	p.move.Others = others
 	p.move.Stopped = time.Time{}
 	return p.saveJournal()
 }

@@ -61,6 +61,9 @@ func (p *Plan) readMembers(ctx context.Context) error {
 		service.PortReader = readers.Reason(c)
 		p.options.Services = append(p.options.Services, service)
 	}
+	if err := p.checkRestart(ctx, all); err != nil {
+		return err
+	}
 	p.setMembers(p.containers)
 	p.options.Networks = []string{p.name()}
 	p.options.Rules = hostrules.Read(ctx, p.options.Superuser)
@@ -74,6 +77,7 @@ func (p *Plan) followMembers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.listed = all
 	list := p.move.selectMembers(all)
 	isNew := func(c engine.Container) bool { return p.move.indexOf(c) < 0 }
 	if slices.ContainsFunc(list, isNew) {

@@ -51,6 +51,7 @@ type Plan struct {
 	warnings   []string // what the run could not restore
 
 	lastSeen    map[string]engine.Container // the members' latest state during the run, by ID
+	listed      []engine.Container          // all containers of the host at that time
 	unpublished map[string]error            // why a step of weft publish has failed, by its line
 }
 

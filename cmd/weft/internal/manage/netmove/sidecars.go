@@ -8,6 +8,7 @@ import (
 )
 
 // A sidecar has --network container:OWNER. If its owner starts again, it stays in the old namespace, without a network.
+// The same holds for a member with --ipc container:OWNER.
 
 // cutOffSidecars returns the running sidecars whose owner is down, has started after them, or is one of them.
 func (p *Plan) cutOffSidecars() (list []member) {
@@ -16,7 +17,7 @@ func (p *Plan) cutOffSidecars() (list []member) {
 		leftBehindBy := func(owner member) bool {
 			o := p.lastSeen[owner.ID]
 			hasLeft := !o.State.Running || o.State.StartedAt.After(sidecar.State.StartedAt) || slices.Contains(list, owner)
-			return sidecar.SharesNetworkOf(o) && hasLeft
+			return sidecar.SharesNamespaceOf(o) && hasLeft
 		}
 		if p.runs(m) && slices.ContainsFunc(p.toRestart(), leftBehindBy) {
 			list = append(list, m)

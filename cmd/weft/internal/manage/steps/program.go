@@ -37,6 +37,9 @@ func (p Program) Step(args ...string) Step {
 	return Step{Line: Line(p.Name, args...), Do: do}
 }
 
+// Environ returns the environment that the program gets.
+func (p Program) Environ() []string { return append(os.Environ(), p.Env...) }
+
 // Output runs the program and returns its standard output. An error has the last line of its standard error.
 func (p Program) Output(ctx context.Context, args ...string) ([]byte, error) {
 	out, _, err := p.Outputs(ctx, args...)
