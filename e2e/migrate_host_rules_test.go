@@ -103,8 +103,7 @@ func TestMigrateKeepsTheHostsRulesInEffect(t *testing.T) {
 		u := start(t,
 			"iptables -t mangle -I PREROUTING -i lan0 -p tcp --dport 5432 -j MARK --set-mark 1",
 			"iptables -I DOCKER-USER -m mark --mark 1 -j DROP",
-			"iptables -t nat -I POSTROUTING -d "+harness.Client4+" -j ACCEPT",
-			"iptables -t raw -I PREROUTING -s "+harness.Client4+" -j ACCEPT")
+			"iptables -t nat -I POSTROUTING -d "+harness.Client4+" -j ACCEPT")
 		wantDatabaseClosedToLAN(t, e)
 		followPlan(t, u, 2)
 		wantDatabaseClosedToLAN(t, e)

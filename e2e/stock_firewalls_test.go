@@ -205,9 +205,26 @@ func addFail2banNftables(t *testing.T, e *harness.Engine) {
 
 func addCrowdSec(t *testing.T, e *harness.Engine) {
 	t.Helper()
+	loadRules(t, e, stockFile(t, "crowdsec.nft"), "nft", "-f", "-")
+}
+
+// TestCrowdSecWithIPSetRaisesNoAlarm moves a shared network, because the file system with Compose has no ipset.
+func TestCrowdSecWithIPSetRaisesNoAlarm(t *testing.T) {
+	harness.OnlyNightly(t, "before landing, see TestStockFirewallsRaiseNoAlarm")
+	t.Parallel()
+	e := newStockHost(t)
+	e.Allow(" -I FORWARD ", 0, harness.HookMoves, "the engine inserts the rules of the network")
 	e.Net(t, "sh", "-ec", "ipset create crowdsec-blacklists-0 hash:net timeout 14400; ipset add crowdsec-blacklists-0 203.0.113.66")
 	loadRules(t, e, stockFile(t, "crowdsec.v4"), "iptables-restore", "--noflush")
-	loadRules(t, e, stockFile(t, "crowdsec.nft"), "nft", "-f", "-")
+	e.Must(t, "network", "create", "shared")
+	e.Run(t, "web", "--network", "shared", "-p", "8080:80")
+	if out, err := e.AsUser(harness.Suite.Weft, "migrate", "--network", "shared", "--yes"); err != nil {
+		t.Fatalf("got %v:\n%s", err, out)
+	}
+	e.Sees(t, e.LAN.Client, harness.Host4+":8080", harness.Client4)
+	if findings := ruleFindings(t, e, harness.Suite.Weft); len(findings) > 0 {
+		t.Errorf("doctor reports %+v", findings)
+	}
 }
 
 // addLibvirt adds the bridge and the rules of libvirt's network "default".

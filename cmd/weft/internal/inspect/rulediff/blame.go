@@ -11,18 +11,19 @@ type cause int
 
 // Where several rules explain a difference, the one with the earlier cause is named.
 const (
-	comparesMark    cause = iota // Its result changes with weft's bit.
-	clearsMark                   // It takes weft's bit out of the mark.
-	inDockersChain               // weft's packets skip its chain, or do not depend on it.
-	lateForNAT                   // weft's NAT comes first.
-	exemptsFromDNAT              // It keeps Docker from translating a published port.
-	filtersProxy                 // It is in INPUT or OUTPUT, which only docker-proxy passes.
-	belowExemptions              // It is a routing rule that weft's replies skip.
-	namesBridge                  // It matches the name of Docker's bridge only.
-	belowHook                    // It is in FORWARD, after weft's packets are accepted.
-	writtenForWeft               // It names weft's bit or bridges.
-	onlyWithWeft                 // Docker's packets do not get to it.
-	unpublishedPort              // It forwards to a container's port that Docker keeps closed.
+	comparesMark       cause = iota // Its result changes with weft's bit.
+	clearsMark                      // It takes weft's bit out of the mark.
+	inDockersChain                  // weft's packets skip its chain, or do not depend on it.
+	lateForNAT                      // weft's NAT comes first.
+	exemptsFromDNAT                 // It keeps Docker from translating a published port.
+	filtersProxy                    // It is in INPUT or OUTPUT, which only docker-proxy passes.
+	belowExemptions                 // It is a routing rule that weft's replies skip.
+	namesBridge                     // It matches the name of Docker's bridge only.
+	belowHook                       // It is in FORWARD, after weft's packets are accepted.
+	writtenForWeft                  // It names weft's bit or bridges.
+	onlyWithWeft                    // Docker's packets do not get to it.
+	unpublishedPort                 // It forwards to a container's port that Docker keeps closed.
+	admitsDirectAccess              // It lets clients past the rules with which Docker guards a container's own address.
 	otherCause
 	chainPolicy
 	noRule // The paths differ without any rule of the administrator's too.
@@ -147,6 +148,8 @@ func (c *comparison) causeWithDocker(v *visit, withWeft map[meeting]bool, t trac
 		return exemptsFromDNAT, true
 	case r.chain.isDockers() && r.verdict == back && !v.base.nat:
 		return inDockersChain, true
+	case leavesChain && c.network.contains(v.packet.target.Addr()) && t.weft.isBlockedByWeft():
+		return admitsDirectAccess, true
 	case r.verdict == dnat && matchesWithWeft:
 		return unpublishedPort, true
 	case metWithWeft && slices.ContainsFunc(r.conditions, c.selectsDockersBridge):
@@ -192,6 +195,12 @@ func causeWithWeft(v *visit, withDocker map[meeting]bool, t traces) (why cause, 
 		return chainPolicy, true
 	}
 	return onlyWithWeft, true
+}
+
+// isBlockedByWeft reports whether weft's own table has dropped a connection.
+func (t trace) isBlockedByWeft() bool {
+	last := t.visits[len(t.visits)-1].rule
+	return t.blocked && last != nil && last.owner == weft && last.verdict == drop
 }
 
 // endsBefore reports whether a connection was blocked before the packet and base chain of another trace's visit.

@@ -29,21 +29,22 @@ type Difference struct {
 }
 
 var reasons = map[cause]string{
-	comparesMark:    fmt.Sprintf("compares the whole mark, in which weft sets the bit %#x", datapath.AcceptMark),
-	clearsMark:      fmt.Sprintf("clears the bit %#x of the mark, which weft's packets need in FORWARD", datapath.AcceptMark),
-	inDockersChain:  "is in a chain of Docker's, which does not decide about weft's packets",
-	lateForNAT:      "comes after weft's own NAT",
-	exemptsFromDNAT: "stops only Docker's NAT, and not weft's",
-	filtersProxy:    "applies only to docker-proxy, which serves the ports that Docker has no NAT for",
-	belowExemptions: "comes after weft's routing rules, which lead replies back to where their requests came from",
-	namesBridge:     "names Docker's bridge, and not weft's",
-	belowHook:       "comes after the rule that accepts weft's packets",
-	writtenForWeft:  "applies only to weft's packets",
-	onlyWithWeft:    "applies to weft's packets, whereas Docker's do not get that far",
-	unpublishedPort: "forwards to a port of a container, which Docker's own rules keep closed, and weft's do not",
-	otherCause:      "does not match the same packets with weft as with Docker",
-	chainPolicy:     "does not apply to the same packets with weft as with Docker",
-	noRule:          "Docker's own rules for the network are missing or changed, or have other options than weft's",
+	comparesMark:       fmt.Sprintf("compares the whole mark, in which weft sets the bit %#x", datapath.AcceptMark),
+	clearsMark:         fmt.Sprintf("clears the bit %#x of the mark, which weft's packets need in FORWARD", datapath.AcceptMark),
+	inDockersChain:     "is in a chain of Docker's, which does not decide about weft's packets",
+	lateForNAT:         "comes after weft's own NAT",
+	exemptsFromDNAT:    "stops only Docker's NAT, and not weft's",
+	filtersProxy:       "applies only to docker-proxy, which serves the ports that Docker has no NAT for",
+	belowExemptions:    "comes after weft's routing rules, which lead replies back to where their requests came from",
+	namesBridge:        "names Docker's bridge, and not weft's",
+	belowHook:          "comes after the rule that accepts weft's packets",
+	writtenForWeft:     "applies only to weft's packets",
+	onlyWithWeft:       "applies to weft's packets, whereas Docker's do not get that far",
+	unpublishedPort:    "forwards to a port of a container, which Docker's own rules keep closed, and weft's do not",
+	admitsDirectAccess: "admits them past Docker's own rules, but not past weft's",
+	otherCause:         "does not match the same packets with weft as with Docker",
+	chainPolicy:        "does not apply to the same packets with weft as with Docker",
+	noRule:             "Docker's own rules for the network are missing or changed, or have other options than weft's",
 }
 
 // Reason says what is special about the rule, without a subject. If there is no rule, it is a whole clause.

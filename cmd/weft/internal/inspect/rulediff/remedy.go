@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/iptrule"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // remedy returns a command that gives a rule the effect which it has with Docker, and what that command does. If there
@@ -30,6 +31,8 @@ func (c *comparison) remedy(x finding) (advice, command string) {
 		return "if the ports must answer only in the VPN, publish them on its address", ""
 	case namesBridge:
 		return c.copiesForWeftsBridge(x)
+	case admitsDirectAccess:
+		return "let them use the host's address, or give the network the option " + plugin.OptionTrusted, ""
 	case noRule:
 		return "a restart of Docker writes its rules again, which may open ports", ""
 	case unpublishedPort:
@@ -49,6 +52,9 @@ func (c *comparison) remedy(x finding) (advice, command string) {
 // last rule, because a copy shifts those below it.
 func (c *comparison) copiesForWeftsBridge(x finding) (advice, command string) {
 	canBeCopied := func(r *rule) bool { return c.copyForWeftsBridge(r) != "" }
+	if x.base.hook == routing { // A routing rule has no wildcard.
+		return "name the subnet instead", ""
+	}
 	if !canBeCopied(x.rule) {
 		return "make it cover " + c.network.Weft.pattern() + " too", ""
 	}

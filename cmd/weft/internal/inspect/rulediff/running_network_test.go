@@ -96,7 +96,7 @@ func TestChangedPathOfRunningNetworkIsFound(t *testing.T) {
 		},
 		"containers' own addresses admitted": {
 			host{"raw": "-A PREROUTING -s 10.99.0.9/32 -j ACCEPT"},
-			[]string{"opens=false", "machines such as 10.99.0.9 would lose access to containers of shop at their own addresses"},
+			[]string{"10.99.0.9/32 -j ACCEPT` machines such as 10.99.0.9 would lose access to containers of shop at their own addresses"},
 		},
 		"the full tunnel of wg-quick": {fullTunnel, []string{
 			"opens=true intended=true option= `ip -4 rule add priority 32765 not from all fwmark 0xca6c lookup 51820` strangers would reach web at port 8080 and db",
