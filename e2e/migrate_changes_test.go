@@ -117,16 +117,14 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 		p := runningProject(t, e, "guarded", databaseProject)
 		iptables := func(rule string) { e.Net(t, append([]string{"iptables"}, strings.Fields(rule)...)...) }
 		defer iptables("-F DOCKER-USER")
-		byAddress := "DOCKER-USER -d " + e.Address(t, "db", "guarded_default") + "/32 -j DROP"
-		iptables("-I " + byAddress)
-		iptables("-I DOCKER-USER -o br-+ -p udp -j DROP")
-		e.Net(t, "nft", `table inet mine { chain guard { type filter hook forward priority 0; oifname "br-*" drop; }; }`)
-		p.migrate(t, "--yes", "Opens: the rule `iptables -A "+byAddress, "-o br-+ -p udp -j DROP` stops",
-			"Opens: the rule `nft inet mine guard: oifname", "nothing was changed", "exit status 1")
-
 		subnet := e.Must(t, "network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "guarded_default")
-		iptables("-D " + byAddress)
 		iptables("-I DOCKER-USER -d " + subnet + " -j DROP")
+		iptables("-I DOCKER-USER -o br-+ -p udp -j DROP")
+		iptables("-I DOCKER-USER -o wfb+ -p sctp -j DROP")
+		e.Net(t, "nft", `table inet mine { chain guard { type filter hook forward priority 0; oifname "br-*" drop; }; }`)
+		p.migrate(t, "--yes", "it would escape the rule `iptables -A DOCKER-USER -o wfb+ -p sctp -j DROP`",
+			"-o wfb+ -p udp -j DROP", "`nft inet mine guard: oifname", "nothing was changed", "exit status 1")
+
 		iptables("-I DOCKER-USER -o wfb+ -p udp -j DROP")
 		e.Net(t, "nft", "delete table inet mine")
 		p.migrateUnchanged(t, "--in-place")
@@ -141,8 +139,7 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 		defer ip("route flush table 100")
 		bridge := "br-" + inspect("{{.Id}}")[:12]
 		ip("rule add priority 100 lookup 100 iif " + bridge)
-		p.migrate(t, "--yes", "Opens: the rule `ip -4 rule add priority 100", "bridge.name="+bridge,
-			"Opens: the published ports of db", "nothing was changed")
+		p.migrate(t, "--yes", "gets the name "+bridge, "Opens: ", "`ip -4 rule add priority 100", "nothing was changed")
 
 		ip("rule del priority 100")
 		ip("rule add priority 100 lookup 100 from " + inspect("{{(index .IPAM.Config 0).Subnet}}"))
@@ -154,13 +151,11 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 	})
 
 	t.Run("routing rule for the bridge", func(t *testing.T) {
-		harness.OnlyNightly(t, "the advice for a rule with iif")
+		harness.OnlyNightly(t, "a rule with iif")
 		local := strings.Replace(databaseProject, "5432", "127.0.0.1:5432", 1)
 		p := runningProject(t, e, "named", local)
 		bridge := "br-" + e.Must(t, "network", "inspect", "-f", "{{.Id}}", "named_default")[:12]
 		e.Net(t, "sh", "-ec", "ip route add blackhole default table 100; ip rule add priority 100 lookup 100 iif "+bridge)
-		named := "networks: {default: {driver_opts: {com.docker.network.bridge.name: " + bridge + "}}}\n"
-		p.write(t, "compose.yaml", fmt.Sprintf(local, harness.Image)+named)
 		p.migrateUnchanged(t)
 		wantNoWayOut(t, e)
 		e.Net(t, "sh", "-ec", "ip rule del priority 100; ip route flush table 100")

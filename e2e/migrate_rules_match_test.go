@@ -183,3 +183,24 @@ func TestMigrateRollsBackIfContainersAreCutOff(t *testing.T) {
 		h.reads(h.types("weft migrate "+h.flags), "reach as before: each other, the DNS server "+harness.NameServer+", their gateway")
 	})
 }
+
+func TestMigrateLeavesNoBridgeOutsideFirewalldsZones(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "a host with firewalld")
+	e := newFirewalldHost(t)
+	e.LAN.Client.Serve(t, "tcp:80")
+	h := newRuledHost(t, e, "")
+	h.types(`nft 'table inet mine { chain guard { type filter hook forward priority 0; oifname "br-*" tcp dport 80 drop; }; }'`)
+	plan := h.isRefused("weft migrate")
+	h.reads(plan, "outside firewalld's zone", "Opens:")
+	for _, command := range printedRuleCommand.FindAllStringSubmatch(plan, -1) {
+		h.types(command[1])
+	}
+	h.reads(h.types("weft migrate"), "!gets the name")
+	wantDatabaseClosedToLAN(t, e)
+	e.Must(t, "exec", "db", "/probe", "dial", "tcp", harness.Client4+":80")
+
+	h.types("docker network create -o com.docker.network.bridge.name=shop0 named")
+	h.reads(h.isRefused("weft migrate --network named"), "shop0 would be in no zone of firewalld")
+	h.types("weft migrate --network named -o com.docker.network.bridge.name=")
+}

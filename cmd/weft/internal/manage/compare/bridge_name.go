@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -42,6 +43,16 @@ func (sc Scope) NeedsBridgeName(old, now Network) bool {
 	return old.Mode() == "bridge" && sc.ruleOnlyFor(old.BridgeName(), now.BridgeName(), anyMatch) != ""
 }
 
+// widenAdvice continues the advice for a rule that misses the new bridge with a command, if there is one.
+func (sc Scope) widenAdvice(r hostrules.Rule, old, now Network) string {
+	pattern := cmp.Or(now.Options[record.OptionBridgeName], fmt.Sprintf("%.3s+", now.BridgeName()))
+	command := sc.Rules.WidenCommand(r, old.BridgeName(), pattern)
+	if command == "" {
+		return ""
+	}
+	return " in the file that it comes from; until the next reboot, type as root:\n    " + command
+}
+
 func anyMatch(hostrules.Rule, hostrules.Match) bool { return true }
 
 // ruleOnlyFor returns the first rule that matches one bridge, but neither itself nor through a copy the other, or "".
@@ -63,4 +74,31 @@ func (sc Scope) hasFirewalld() bool {
 	isItsTable := func(l hostrules.NftablesListing) bool { return l.Table == "inet firewalld" }
 	hasItsChain := func(l hostrules.IptablesListing) bool { return strings.Contains(l.Text, "\n:INPUT_ZONES ") }
 	return slices.ContainsFunc(sc.Rules.Nftables, isItsTable) || slices.ContainsFunc(sc.Rules.Iptables, hasItsChain)
+}
+
+// zoneChanges returns the bridges with a name of the user's that drop out of firewalld's zones.
+func (sc Scope) zoneChanges(before, after Networks) (list []Change) {
+	for _, name := range sc.Moved(before, after) {
+		now := after[name]
+		hasZone := now.BuiltIn() || strings.HasPrefix(now.BridgeName(), datapath.BridgePrefix)
+		if hasZone || now.Egress() != "driver" || !sc.inDockersZone(before[name].BridgeName()) {
+			continue
+		}
+		what := fmt.Sprintf("the containers of %s would reach neither the outside nor this host, because %s would be in no zone of firewalld",
+			name, now.BridgeName())
+		remedy := fmt.Sprintf("remove the option %s, or choose a name that begins with %s", record.OptionBridgeName, datapath.BridgePrefix)
+		list = append(list, Change{Subject: what, Text: what + "; " + remedy, Effect: Closes})
+	}
+	return list
+}
+
+// inDockersZone reports whether a bridge is in the zone of firewalld from which Docker takes it with its network.
+func (sc Scope) inDockersZone(bridge string) bool {
+	inNftables := func(l hostrules.NftablesListing) bool {
+		return strings.Contains(l.Text, `iifname "`+bridge+`" goto filter_IN_docker `)
+	}
+	inIptables := func(l hostrules.IptablesListing) bool {
+		return strings.Contains(l.Text, "\n-A INPUT_ZONES -i "+bridge+" -g IN_docker\n")
+	}
+	return slices.ContainsFunc(sc.Rules.Nftables, inNftables) || slices.ContainsFunc(sc.Rules.Iptables, inIptables)
 }

@@ -86,9 +86,7 @@ func (sc Scope) renumberings(containers []engine.Container, before, after Networ
 		remedy, seen := "", map[string]bool{}
 		for _, c := range sc.runningOn(containers, name) {
 			e := c.Endpoint(name)
-			isRequested := func(a string) bool {
-				return r.subnet.Contains(hostrules.ParsePrefix(a).Addr())
-			}
+			isRequested := func(a string) bool { return r.subnet.Contains(hostrules.ParsePrefix(a).Addr()) }
 			if seen[c.service.Name] {
 				remedy = fmt.Sprintf("replicas cannot have fixed addresses, so make each replica of %s a service, or take the address out of the rule", c.service.Name)
 				break

@@ -39,7 +39,8 @@ func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Co
 		explained = effects.explained
 		p.Changes = slices.Concat(sc.networkChanges(before, after), sc.mtuChanges(ctx, before, after), names,
 			sc.predictPorts(*b, containers, after), p.Changes,
-			effects.changes, sc.engineChanges(containers, before, after), sc.renumberings(containers, before, after))
+			effects.changes, sc.engineChanges(containers, before, after), sc.renumberings(containers, before, after),
+			sc.zoneChanges(before, after))
 		p.Notes = append(sc.unknownPorts(before, after, major), effects.notes...)
 	}
 	p.Changes = append(p.Changes, sc.hostRouteChanges(ctx, b, containers, before, after)...)

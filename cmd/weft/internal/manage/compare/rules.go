@@ -56,7 +56,7 @@ func (sc Scope) matchRemedy(name string, r hostrules.Rule, i int, old Network, a
 			if m.NoWildcard && now.Options[record.OptionBridgeName] == "" {
 				return fmt.Sprintf("name the subnet instead, or give the network the option %s=%s", record.OptionBridgeName, old.BridgeName())
 			}
-			return "make it cover " + pattern + " too"
+			return "make it cover " + pattern + " too" + sc.widenAdvice(r, old, now)
 		}
 		if viaEngine && !sc.Rules.AlsoMatches(r, i, func(o hostrules.Match) bool { return o.HasInterface(GatewayBridge) }) {
 			return withoutEngine

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
@@ -51,4 +52,31 @@ func TestIPSetsKeepTheSubnetOrAreNamed(t *testing.T) {
 		"ipset create s hash:net,iface; ipset add s 0.0.0.0/0,br-0123456789ab" + drop:                   {"bridge.name: br-0123456789ab", "!stops"},
 		"ipset create a hash:ip; ipset add a 172.18.0.2; ipset create s list:set; ipset add s a" + drop: {"Opens:"},
 	})
+}
+
+func TestPrintedCommandsMakeRulesMatchWeftsBridges(t *testing.T) {
+	ns := netnstest.Enter(t)
+	ns.Exec("sh", "-ec", `iptables-nft -A FORWARD -o wfb+ -p udp -j DROP
+		iptables-nft -N MINE
+		iptables-nft -A MINE -i br-+ -o br-+ -m comment --comment 'it has $(false) "inside"' -j ACCEPT
+		iptables-nft -A MINE -p tcp -j DROP
+		iptables-nft -A MINE -i br-+ -j ACCEPT
+		nft 'table inet mine { chain c { iifname "br-*" counter accept; oifname != { "br-*", "lo" } drop; tcp dport 1 drop; }; }'`)
+	plan := func(want ...string) *Plan {
+		p := livePlan(t, plainProject, nil)
+		p.rules = hostrules.Read(t.Context(), true)
+		wantPlanned(t, p, append(want, "!bridge.name")...)
+		return p
+	}
+	for _, note := range plan("would escape the rule").notes {
+		if _, command, found := strings.Cut(note, "type as root:"); found {
+			ns.Exec("sh", "-ec", command)
+		}
+	}
+	plan("!stops matching", "!would escape")
+	got := ns.Exec("sh", "-ec", `iptables-nft -S MINE | cut -d' ' -f3,4; nft list chain inet mine c | grep -o -e 'iifname "[^"]*"' -e dport`)
+	const want = `-i br-+ -i wfb+ -p tcp -i br-+ -i wfb+ iifname "br-*" iifname "wfb*" dport`
+	if got := strings.Join(strings.Fields(got), " "); got != want {
+		t.Errorf("the rules have the order %s, want %s", got, want)
+	}
 }
