@@ -111,6 +111,12 @@ func TestRollbackKeepsTheAddressesAndTheBridgeThatRulesName(t *testing.T) {
 		bridge := "br-" + h.e.Must(t, "network", "inspect", "-f", "{{.Id}}", h.network)[:12]
 		h.types("iptables -I DOCKER-USER -i " + bridge + " -p udp --dport 9 -j DROP")
 		const dropPings = `nft 'table inet broken { chain guard { type filter hook input priority 0; icmp type echo-request drop; }; }'`
+		if h.flags == "--in-place" { // The repetition has only the journal to go by.
+			killed := h
+			killed.composeProject = h.interfering(t, killWeft)
+			killed.shell("weft migrate --in-place")
+			h.types(dropPings)
+		}
 		h.reads(h.failsToMove(dropPings), "no longer reaches its gateway", "!undoing failed")
 		h.types("nft delete table inet broken")
 		wantSame("after a rollback")

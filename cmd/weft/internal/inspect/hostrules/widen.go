@@ -10,21 +10,21 @@ import (
 	"github.com/weftnet/weft/internal/iptrule"
 )
 
-// WidenCommand returns the command that applies a rule for one interface to others too, or "" if there is none. others
-// is a name, or its beginning and a plus. The commands for several rules work in any order.
-func (rs Rules) WidenCommand(r Rule, name, others string) string {
+// WidenCommand returns the command that applies a rule for one interface to others too, or "" if there is none. rule
+// is a Rule's Text. others is a name, or its beginning and a plus. The commands for several rules work in any order.
+func (l Listings) WidenCommand(rule, name, others string) string {
 	switch {
-	case strings.Contains(r.Text, LineBreak):
+	case strings.Contains(rule, LineBreak):
 		return ""
-	case strings.HasPrefix(r.Text, "nft "):
-		return rs.widenNftables(r, name, strings.Replace(others, "+", "*", 1))
+	case strings.HasPrefix(rule, "nft "):
+		return l.widenNftables(rule, name, strings.Replace(others, "+", "*", 1))
 	}
-	return widenIptables(r, name, others)
+	return widenIptables(rule, name, others)
 }
 
 // widenIptables inserts a copy behind the rule. The first line of iptables -S is that of the chain itself.
-func widenIptables(r Rule, name, others string) string {
-	place, rest, found := strings.Cut(r.Text, " -A ")
+func widenIptables(rule, name, others string) string {
+	place, rest, found := strings.Cut(rule, " -A ")
 	words := iptrule.Words(rest)
 	replaced := false
 	for i := 2; i < len(words); i++ {
@@ -45,9 +45,9 @@ func widenIptables(r Rule, name, others string) string {
 }
 
 // widenNftables adds an element to the rule's sets of interfaces, or else a copy behind the rule.
-func (rs Rules) widenNftables(r Rule, name, others string) string {
-	place, text, _ := strings.Cut(strings.TrimPrefix(r.Text, "nft "), ": ")
-	handle := rs.handleOf(place, text)
+func (l Listings) widenNftables(rule, name, others string) string {
+	place, text, _ := strings.Cut(strings.TrimPrefix(rule, "nft "), ": ")
+	handle := l.handleOf(place, text)
 	if handle == "" || strings.Contains(text, " : ") { // An element of a map needs a value.
 		return ""
 	}
@@ -63,7 +63,7 @@ func (rs Rules) widenNftables(r Rule, name, others string) string {
 	if widened != text {
 		return steps.Line("nft", fmt.Sprintf("add rule %s position %s %s; delete rule %[1]s handle %[2]s", place, handle, widened))
 	}
-	if slices.ContainsFunc(r.Matches, func(m Match) bool { return m.Negated && m.HasInterface(name) }) {
+	if slices.ContainsFunc(nftablesRule(text).Matches, func(m Match) bool { return m.Negated && m.HasInterface(name) }) {
 		return ""
 	}
 	copied := quotedWord.ReplaceAllStringFunc(text, func(quoted string) string {
@@ -81,8 +81,8 @@ var (
 )
 
 // handleOf returns the handle of a rule of nftables, or "". place has the family, the table and the chain.
-func (rs Rules) handleOf(place, text string) string {
-	for _, listing := range rs.Nftables {
+func (l Listings) handleOf(place, text string) string {
+	for _, listing := range l.Nftables {
 		chain := ""
 		for line := range strings.Lines(listing.Text) {
 			rule, handle, _ := strings.Cut(strings.Join(strings.Fields(line), " "), " # handle ")

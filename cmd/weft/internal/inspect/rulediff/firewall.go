@@ -10,17 +10,18 @@ import (
 
 // Firewall has the host's rules, in a form that packets can be followed through.
 type Firewall struct {
-	tables  []*table
-	links   []hostrules.Link
-	dockers hostrules.DockerRules
-	ipsets  map[string]*addressSet
+	listings hostrules.Listings
+	tables   []*table
+	links    []hostrules.Link
+	dockers  hostrules.DockerRules
+	ipsets   map[string]*addressSet
 	// created has the position of each table of nftables in the order of their creation, counted from 1.
 	created map[string]int
 }
 
 // Parse reads the listings. It does not fail: a condition that it does not know may hold or not.
 func Parse(l hostrules.Listings) *Firewall {
-	f := &Firewall{links: l.Links, ipsets: parseIPSets(l.IPSets), created: map[string]int{}}
+	f := &Firewall{listings: l, links: l.Links, ipsets: parseIPSets(l.IPSets), created: map[string]int{}}
 	for i, listing := range l.Nftables {
 		f.created[listing.Table] = i + 1
 	}

@@ -30,7 +30,7 @@ func (c *comparison) remedy(x finding) (advice, command string) {
 	case belowExemptions:
 		return "if the ports must answer only in the VPN, publish them on its address", ""
 	case namesBridge:
-		return c.copiesForWeftsBridge(x)
+		return c.copyForWeftsBridge(x)
 	case admitsDirectAccess:
 		return "let them use the host's address, or give the network the option " + plugin.OptionTrusted, ""
 	case noRule:
@@ -48,47 +48,17 @@ func (c *comparison) remedy(x finding) (advice, command string) {
 	return "", ""
 }
 
-// copiesForWeftsBridge returns commands that put a copy above each rule that names Docker's bridge. They begin with the
-// last rule, because a copy shifts those below it.
-func (c *comparison) copiesForWeftsBridge(x finding) (advice, command string) {
-	canBeCopied := func(r *rule) bool { return c.copyForWeftsBridge(r) != "" }
+// copyForWeftsBridge returns the command that applies a rule for Docker's bridge to weft's too.
+func (c *comparison) copyForWeftsBridge(x finding) (advice, command string) {
 	if x.base.hook == routing { // A routing rule has no wildcard.
 		return "name the subnet instead", ""
 	}
-	if !canBeCopied(x.rule) {
-		return "make it cover " + c.network.Weft.pattern() + " too", ""
+	pattern := c.network.Weft.pattern()
+	command = c.firewall.listings.WidenCommand(x.rule.text, c.network.Docker.Name, pattern)
+	if command == "" {
+		return "make it cover " + pattern + " too", ""
 	}
-	var rules []*rule
-	for _, other := range c.findings {
-		if other.cause == namesBridge && canBeCopied(other.rule) && !slices.Contains(rules, other.rule) {
-			rules = append(rules, other.rule)
-		}
-	}
-	slices.SortFunc(rules, func(a, b *rule) int { return b.number - a.number })
-	var commands []string
-	for _, r := range rules {
-		commands = append(commands, c.copyForWeftsBridge(r))
-	}
-	return "to repeat it for " + c.network.Weft.pattern(), strings.Join(commands, " && ")
-}
-
-// copyForWeftsBridge returns the command for one rule, or "".
-func (c *comparison) copyForWeftsBridge(r *rule) string {
-	t := r.chain.table
-	if t.isIptables() {
-		place := append(strings.Fields(t.command()), "-I", r.chain.name, strconv.Itoa(r.number))
-		return shellLine(append(place, c.withWeftsBridge(arguments(r.line))...)...)
-	}
-	line := r.line
-	for _, cond := range r.conditions {
-		if c.selectsDockersBridge(cond) {
-			line = strings.Replace(line, cond.nft, string(cond.field)+" "+c.network.Weft.nftPattern(), 1)
-		}
-	}
-	if t.program != "nft" || line == r.line || !r.canBeNamed() {
-		return ""
-	}
-	return shellLine("nft", fmt.Sprintf("insert rule %s %s %s handle %d %s", t.family, t.name, r.chain.name, r.number, line))
+	return "to repeat it for " + pattern, command
 }
 
 // withWeftsBridge replaces Docker's bridge in the arguments of a rule of iptables.

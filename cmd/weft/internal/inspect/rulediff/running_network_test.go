@@ -112,7 +112,7 @@ func TestChangedPathOfRunningNetworkIsFound(t *testing.T) {
 		},
 		"only Docker's bridges admitted": {
 			host{"nft": forwardChain("ct state established accept", "ct status dnat accept", `iifname "br-*" accept`, "drop")},
-			[]string{"the containers of shop would lose access to the outside", `nft 'insert rule inet mine guard handle 7 iifname "wfb*" accept'`},
+			[]string{"the containers of shop would lose access to the outside", `nft 'add rule inet mine guard position 7 iifname "wfb*" accept'`},
 		},
 		"a VPN that admits exactly its mark": {
 			host{"mangle": "-A PREROUTING -i wt0" + setMark, "nft": forwardChain("meta mark 0x00000001 accept", "ct state established accept", `iifname "wt0" drop`)},

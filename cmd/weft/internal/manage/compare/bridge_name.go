@@ -46,7 +46,7 @@ func (sc Scope) NeedsBridgeName(old, now Network) bool {
 // widenAdvice continues the advice for a rule that misses the new bridge with a command, if there is one.
 func (sc Scope) widenAdvice(r hostrules.Rule, old, now Network) string {
 	pattern := cmp.Or(now.Options[record.OptionBridgeName], fmt.Sprintf("%.3s+", now.BridgeName()))
-	command := sc.Rules.WidenCommand(r, old.BridgeName(), pattern)
+	command := sc.Rules.WidenCommand(r.Text, old.BridgeName(), pattern)
 	if command == "" {
 		return ""
 	}

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
@@ -108,7 +109,7 @@ func (p *Plan) restoreNetworks(ctx context.Context, names []string) (replaced []
 		if n.ID == old.ID || n.Driver != "bridge" {
 			continue
 		}
-		if !p.config.declaresSubnet(n.Name) {
+		if !p.hasDeclaredSubnet(n) {
 			n.IPAM.Config = nil
 			for _, subnet := range old.Subnets() {
 				n.IPAM.Config = append(n.IPAM.Config, engine.Subnet{Subnet: subnet.String()})
@@ -123,6 +124,21 @@ func (p *Plan) restoreNetworks(ctx context.Context, names []string) (replaced []
 		creations = append(creations, client.Step(n.CreateArgs()...))
 	}
 	return replaced, doAll(ctx, slices.Concat(removals, creations))
+}
+
+// hasDeclaredSubnet reports whether a network has a subnet that the project names. After a kill, the project may name
+// one in weft's lines, which a rollback has taken out.
+func (p *Plan) hasDeclaredSubnet(n docker.Network) bool {
+	for key := range p.config.Networks {
+		declared := p.predictNetwork(key, network{})
+		isDeclared := func(s engine.Subnet) bool {
+			return slices.Contains(declared.Subnets(), hostrules.ParsePrefix(s.Subnet))
+		}
+		if declared.Name == n.Name && slices.ContainsFunc(n.IPAM.Config, isDeclared) {
+			return true
+		}
+	}
+	return false
 }
 
 // reconnect replaces the endpoints of stopped containers that lack their addresses, or whose network was replaced.
