@@ -98,7 +98,7 @@ func undoBeforeUninstall(u advisee) {
 	u.types("weft migrate && weft network create other")
 	uninstall, _, _ := strings.Cut(u.advice(u.isRefused("weft uninstall"), "to remove weft, type"), " (")
 	u.types("cd / && " + u.advice(u.isRefused(uninstall+ownCommand), "to move them back, type:"))
-	u.follows(u.isRefused(uninstall+ownCommand), "networks use it.*then type")
+	u.follows(u.isRefused(uninstall+ownCommand), "networks use it.*to move back.*, type:")
 	u.types(uninstall + ownCommand)
 	u.types("compose up -d")
 	u.worksOn("bridge")
