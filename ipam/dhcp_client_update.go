@@ -88,7 +88,8 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 			client = insisting(s)
 		}
 		if lease, err = p.leases.Change(ctx, old, client, lease); err != nil {
-			return i.explainFailedChange(p, l.Key, remembersMAC, err)
+			// With a fixed address, the next start would ask for the same one again.
+			return i.explainFailedChange(p, l.Key, remembersMAC && !fixed, err)
 		}
 		i.dhcp.RecordGrant(ctx, a, s)
 	}

@@ -79,7 +79,7 @@ func TestTypedAddressIsRefusedIfServerReservesAnotherForMAC(t *testing.T) {
 	l.config.Reservations = []dhcptest.Reservation{{MAC: mac, Address: netip.MustParseAddr(reserved)}}
 	dhcptest.Start(t, dhcptest.Dnsmasq, l.router, l.config)
 	pool := l.startWithNetwork(`"dhcp":"lan0"`)
-	l.contains("the first start", l.runOnce(pool, "nas", typed, mac), reserved)
+	l.contains("the first start", l.runOnce(pool, "nas", typed, mac), "use --ip "+reserved)
 	l.contains("the second start", l.runOnce(pool, "nas", typed, mac), adviceOnReservation(reserved, mac))
 	l.want("the reserved address", l.runOnce(pool, "nas", reserved, mac), "")
 }
