@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/weftnet/weft/e2e/internal/adminrules"
 	"github.com/weftnet/weft/e2e/internal/harness"
@@ -24,14 +25,14 @@ var (
 	rulesOnly   = flag.String("rules.only", "", "try only the sets of rules whose names match this pattern")
 )
 
-// TestWeftNamesEveryRuleThatWorksDifferently applies administrators' rules to a host with a network of Docker's and one of
-// weft's. Wherever a path differs, the plan of weft migrate must say so, and the commands that it prints must end that.
-func TestWeftNamesEveryRuleThatWorksDifferently(t *testing.T) {
+// TestMigrateRefusesOrKeepsEveryPathUnderGeneratedRules applies administrators' rules to a host. Either weft migrate --yes
+// refuses, or no path changes. The commands that its plan prints must end the differences.
+func TestMigrateRefusesOrKeepsEveryPathUnderGeneratedRules(t *testing.T) {
 	t.Parallel()
 	onlyWithCurrentDrivers(t)
 	count := *rulesCount
 	if count == 0 {
-		count = harness.Many(t, 2000-len(adminrules.Examples), 65, "2,000 sets of rules")
+		count = harness.Many(t, 500, 28, "500 sets of rules")
 	}
 	weft := harness.Suite.Weft
 	if *rulesCommit != "" {
@@ -41,12 +42,12 @@ func TestWeftNamesEveryRuleThatWorksDifferently(t *testing.T) {
 	counts := &ruleCounts{}
 	t.Cleanup(func() {
 		harness.Note("generated rules: %+v", counts.figures)
-		// The probes cover few addresses and ports, so some alarms about other ones count as false.
-		if c := counts.figures; *rulesOnly == "" && c.FalseAlarms*10 > c.Sets {
-			t.Errorf("%d of %d sets raise a false alarm, want at most a tenth", c.FalseAlarms, c.Sets)
+		// The probes cover few addresses and ports, so some refusals for other ones count as false.
+		if c := counts.figures; *rulesOnly == "" && c.FalseRefusals*5 > c.Sets {
+			t.Errorf("%d of %d sets are refused although no path differs, want at most a fifth", c.FalseRefusals, c.Sets)
 		}
 	})
-	const setsForEachHost = 500
+	const setsForEachHost = 125
 	for host, share := range slices.Collect(slices.Chunk(sets, setsForEachHost)) {
 		t.Run(fmt.Sprint("host", host+1), func(t *testing.T) {
 			t.Parallel()
@@ -72,160 +73,219 @@ type rulesTrial struct {
 	counts *ruleCounts
 }
 
-type ruleCounts struct {
-	mu      sync.Mutex
-	figures struct {
-		Sets, Differ, MoreOpen int
-		// FalseAlarms counts the sets with a line in the plan although no path differs, and FalseOpens those with a line
-		// Opens: although weft is no more open. A rule for a bridge's name has a line whatever it matches, and counts apart.
-		FalseAlarms, FalseOpens, AlarmsForBridgeNames int
-		WithRemedy                                    int
+// ruleOutcome is what weft says and does under a set of rules, and what the probes find.
+type ruleOutcome struct {
+	plan    string // the output of weft migrate
+	refused bool
+	// replaced is set if weft has removed the network, and rolledBack if it has failed after that.
+	replaced, rolledBack bool
+	// paths compares Docker's network with its twin, or with itself once it is replaced.
+	paths adminrules.Comparison
+}
+
+func (o ruleOutcome) String() string {
+	return fmt.Sprintf("%s\nweft migrate says:\n%s", o.paths, o.plan)
+}
+
+// differenceLine matches a line of a plan that names a difference, with its command.
+var differenceLine = regexp.MustCompile(`(?m)^(Opens|Closes|Unchecked|Changes): .*(\n    .*)?`)
+
+// refusalLine matches a line of a plan for which --yes refuses.
+var refusalLine = regexp.MustCompile(`(?m)^(Opens|Closes|Unchecked): `)
+
+// namesBridge reports whether the plan gives the new bridge a name, which the twin does not have.
+func (o ruleOutcome) namesBridge() bool { return strings.Contains(o.plan, "bridge.name=") }
+
+func (o ruleOutcome) warnsOfOpening() bool {
+	return strings.Contains(o.plan, "\nOpens: ") || strings.Contains(o.plan, "\nUnchecked: ")
+}
+
+// fault says what is wrong with an outcome, or returns "".
+func (o ruleOutcome) fault() string {
+	switch {
+	case o.refused && o.paths.Opens() && !o.namesBridge() && !o.warnsOfOpening():
+		return "a path opens, but the plan has no line Opens:"
+	case o.refused:
+		return ""
+	case o.paths.Opens():
+		return "a path opens, but --yes does not refuse"
+	case o.paths.Closes():
+		return "a path closes, but --yes does not refuse"
+	case o.paths.Differs():
+		return "a server sees another source address, but --yes does not refuse"
 	}
+	return ""
 }
 
-// ruleReport is what weft says about the rules of a host.
-type ruleReport struct {
-	plan     []string // the lines with Opens: or Changes:
-	findings []ruleFinding
-}
-
-type ruleFinding struct{ Code, Severity, Subject, Do string }
-
-func (r ruleReport) opens() bool {
-	return slices.ContainsFunc(r.plan, func(line string) bool { return strings.HasPrefix(line, "Opens: ") })
-}
-
-// commands returns those that the plan prints.
-func (r ruleReport) commands() (list []string) {
-	for _, line := range r.plan {
-		if _, command, found := strings.Cut(line, "type as root:\n"); found {
-			list = append(list, command)
-		}
-	}
-	return list
-}
-
+// try judges a set. It then types the commands that the plan prints, and judges it again after each.
 func (tr rulesTrial) try(t *testing.T, set adminrules.Set, isExample bool) {
 	t.Helper()
 	if !regexp.MustCompile(*rulesOnly).MatchString(set.Name) {
 		return
 	}
-	tr.Apply(t, set)
 	defer tr.Reset(t, set)
-	report, results, ok := tr.check(t, set, nil)
-	if isExample && len(results.Differences()) == 0 {
+	tr.Apply(t, set)
+	o, ok := tr.judge(t, set, nil)
+	tr.counts.add(t, set, o)
+	if isExample && !o.replaced && !o.paths.Differs() {
 		t.Errorf("%s\nno path differs", set)
 	}
-	tr.counts.add(t, set, report, results)
+	if ok && !o.replaced && o.paths.Differs() {
+		tr.checkDoctor(t, set)
+	}
 	var typed []string
-	for ok && len(report.commands()) > 0 {
-		command := report.commands()[0]
-		if slices.Contains(typed, command) || len(typed) == 2*len(set.Commands) {
-			t.Errorf("%s\nafter %q, the plan still says:\n%s", set, typed, strings.Join(report.plan, "\n"))
+	for ok && !o.replaced {
+		match := printedRuleCommand.FindStringSubmatch(o.plan)
+		if match == nil {
+			break
+		}
+		if slices.Contains(typed, match[1]) || len(typed) > 2*len(set.Commands) {
+			t.Errorf("%s\nafter %q, the plan still says:\n%s", set, typed, o.plan)
 			return
 		}
-		typed = append(typed, command)
-		if out, err := tr.AsUser("sh", "-ec", command); err != nil {
-			t.Errorf("%s\nthe remedy fails: %v\n%s", set, err, out)
+		typed = append(typed, match[1])
+		if _, err := tr.AsUser("sh", "-ec", match[1]); err != nil {
+			t.Errorf("%s\nthe remedy fails: %v", set, err)
 			return
 		}
-		report, _, ok = tr.check(t, set, typed)
+		o, ok = tr.judge(t, set, typed)
 	}
-	if ok && len(typed) > 0 && len(report.plan) > 0 && isExample {
-		t.Errorf("%s\nafter %q, the plan still says:\n%s", set, typed, strings.Join(report.plan, "\n"))
+	if ok && isExample && len(typed) > 0 && o.warnsOfOpening() {
+		t.Errorf("%s\nafter %q, the plan still says:\n%s", set, typed, o.plan)
 	}
 }
 
-// check compares what weft says with the probes. It repeats these with more patience before it fails the test.
-func (tr rulesTrial) check(t *testing.T, set adminrules.Set, typed []string) (report ruleReport, results adminrules.Results, ok bool) {
+// judge returns the outcome under the present rules, and whether it is right. A real move takes seconds, so the twin
+// stands in for it, unless the two could differ or the twin shows a fault.
+func (tr rulesTrial) judge(t *testing.T, set adminrules.Set, typed []string) (o ruleOutcome, ok bool) {
 	t.Helper()
-	report.plan = tr.plan(t)
-	results = adminrules.Results{}
-	fault := ""
-	for _, timeout := range adminrules.Timeouts {
-		results.Add(tr.Probe(t, timeout))
-		if strings.Contains(strings.Join(typed, ""), " saddr;") { // This remedy says that it lets such connections pass.
-			results.IgnoreRepliesWithoutNAT()
-		}
-		if report.findings == nil && (len(results.Differences()) > 0 || len(report.plan) > 0) {
-			report.findings = ruleFindings(t, tr.Engine, tr.weft)
-		}
-		if fault = report.fault(set, results); fault == "" {
-			return report, results, true
-		}
+	o = tr.predict(t)
+	unlikeTwin := set.NamesContainer() || o.namesBridge()
+	if !o.refused && (unlikeTwin || o.fault() != "") {
+		o = tr.move(t, o)
 	}
-	t.Errorf("%s\nremedies typed: %q\n%s:\n%s\nplan: %s\ndoctor: %+v",
-		set, typed, fault, strings.Join(results.Differences(), "\n"), strings.Join(report.plan, "\n"), report.findings)
-	return report, results, false
+	if fault := o.fault(); fault != "" {
+		t.Errorf("%s\nremedies typed: %q\n%s:\n%s", set, typed, fault, o)
+		return o, false
+	}
+	return o, true
 }
 
-// fault says what is wrong with a report, or returns "".
-func (r ruleReport) fault(set adminrules.Set, results adminrules.Results) string {
+// predict reads the plan, and probes the twins meanwhile. It repeats probes that show a fault, with more patience.
+func (tr rulesTrial) predict(t *testing.T) (o ruleOutcome) {
+	t.Helper()
+	var planning sync.WaitGroup
+	planning.Go(func() {
+		var err error
+		o.plan, err = tr.migrate("--dry-run")
+		o.refused = err != nil || refusalLine.MatchString(o.plan)
+	})
+	o.paths = tr.ProbeTwins(t, adminrules.Timeouts[0])
+	planning.Wait()
+	if strings.Contains(o.plan, "not read") {
+		t.Fatalf("weft migrate says:\n%s", o.plan)
+	}
+	for _, timeout := range adminrules.Timeouts[1:] {
+		if !o.namesBridge() && o.fault() != "" {
+			o.paths.Add(tr.ProbeTwins(t, timeout))
+		}
+	}
+	return o
+}
+
+// move runs weft migrate --yes, and compares the paths of the network before and after it.
+func (tr rulesTrial) move(t *testing.T, predicted ruleOutcome) (o ruleOutcome) {
+	t.Helper()
+	tr.ForgetNeighbors(t)
+	// Nothing can repeat the probes before the move, so they are patient.
+	o.paths = adminrules.Comparison{Docker: tr.Probe(t, adminrules.Timeouts[1]), Weft: adminrules.Replies{}}
+	var err error
+	o.plan, err = tr.migrate("--yes", "--wait", (5 * time.Second * harness.Suite.Slow).String())
+	o.replaced = tr.FollowMove(t)
+	if !o.replaced {
+		o.refused, o.paths = err != nil, predicted.paths
+		return o
+	}
+	o.rolledBack = err != nil
+	for _, timeout := range adminrules.Timeouts {
+		o.paths.Weft.Add(tr.Probe(t, timeout))
+		if o.fault() == "" {
+			break
+		}
+	}
+	return o
+}
+
+// migrate returns what weft migrate prints for Docker's network, with its error.
+func (tr rulesTrial) migrate(flags ...string) (string, error) {
+	out, err := tr.AsUser(append([]string{tr.weft, "migrate", "--network", adminrules.DockersNetwork}, flags...)...)
+	if err != nil {
+		out += err.Error()
+	}
+	return out, err
+}
+
+// checkDoctor checks the findings about the twin, which stands for a network that has moved in spite of the rules.
+func (tr rulesTrial) checkDoctor(t *testing.T, set adminrules.Set) {
+	t.Helper()
+	if set.NamesBridge() || set.ChangesDockersRules() || set.ChangesRouting() { // It cannot know how Docker's network was.
+		return
+	}
+	findings := ruleFindings(t, tr.Engine, tr.weft)
 	subjects := map[string]bool{}
-	for _, f := range r.findings {
+	for _, f := range findings {
 		if f.Severity == "error" || subjects[f.Subject] {
-			return "doctor reports a rule twice, or as an error"
+			t.Errorf("%s\ndoctor reports a rule twice, or as an error: %+v", set, findings)
 		}
 		subjects[f.Subject] = true
 	}
-	switch {
-	case results.WeftIsMoreOpen() && !r.opens():
-		return "weft is more open, but the plan has no line Opens:"
-	case len(results.Differences()) > 0 && len(r.plan) == 0:
-		return "paths differ, but the plan is silent"
-	case results.WeftIsMoreOpen() && len(r.findings) == 0 && !set.NamesBridge():
-		return "weft is more open, but doctor is silent"
+	if len(findings) > 0 {
+		return
 	}
-	return ""
+	paths := adminrules.NewComparison()
+	for _, timeout := range adminrules.Timeouts {
+		paths.Add(tr.ProbeTwins(t, timeout))
+		if !paths.Opens() {
+			return
+		}
+	}
+	t.Errorf("%s\nweft is more open, but doctor is silent:\n%s", set, paths)
 }
 
-func (counts *ruleCounts) add(t *testing.T, set adminrules.Set, report ruleReport, results adminrules.Results) {
+type ruleCounts struct {
+	mu      sync.Mutex
+	figures struct {
+		Sets, Refused int
+		FalseRefusals int // the refused sets under which no probe differs
+		Moved         int // the sets under which the network was really moved
+		RolledBack    int
+	}
+}
+
+func (counts *ruleCounts) add(t *testing.T, set adminrules.Set, o ruleOutcome) {
 	t.Helper()
 	counts.mu.Lock()
 	defer counts.mu.Unlock()
 	c := &counts.figures
-	differs := len(results.Differences()) > 0
 	c.Sets++
-	if len(report.commands()) > 0 {
-		c.WithRemedy++
+	switch {
+	case o.refused && !o.paths.Differs():
+		c.Refused++
+		c.FalseRefusals++
+		t.Logf("false refusal for %s\n%s", set, strings.Join(differenceLine.FindAllString(o.plan, -1), "\n"))
+	case o.refused:
+		c.Refused++
+	case o.rolledBack:
+		c.RolledBack++
+		t.Logf("rollback for %s\n%s", set, o.plan)
+	case o.replaced:
+		c.Moved++
 	}
-	if differs {
-		c.Differ++
-	}
-	if results.WeftIsMoreOpen() {
-		c.MoreOpen++
-	}
-	falseAlarm, falseOpens := len(report.plan) > 0 && !differs, report.opens() && !results.WeftIsMoreOpen()
-	if !falseAlarm && !falseOpens {
-		return
-	}
-	if set.NamesBridge() {
-		c.AlarmsForBridgeNames++
-		return
-	}
-	if falseAlarm {
-		c.FalseAlarms++
-	}
-	if falseOpens {
-		c.FalseOpens++
-	}
-	t.Logf("false alarm for %s\n%s\n%s", set, strings.Join(results.Differences(), "\n"), strings.Join(report.plan, "\n"))
 }
 
-// differenceLine matches a line of a plan that names a difference, with its command.
-var differenceLine = regexp.MustCompile(`(?m)^(Opens|Changes): .*(\n    .*)?`)
+type ruleFinding struct{ Code, Severity, Subject, Do string }
 
-// plan returns the differences that weft migrate names for Docker's network.
-func (tr rulesTrial) plan(t *testing.T) []string {
-	t.Helper()
-	out, err := tr.AsUser(tr.weft, "migrate", "--network", adminrules.DockersNetwork, "--dry-run")
-	if err != nil || strings.Contains(out, "not read") {
-		t.Fatalf("got %v:\n%s", err, out)
-	}
-	return differenceLine.FindAllString(out, -1)
-}
-
-// ruleFindings returns the findings of weft doctor about the host's rules. The result is not nil.
+// ruleFindings returns the findings of weft doctor about the host's rules.
 func ruleFindings(t *testing.T, e *harness.Engine, weft string) []ruleFinding {
 	t.Helper()
 	out, exit := e.AsUser(weft, "doctor", "--json") // The exit code is 1 if any finding is an error.

@@ -20,7 +20,7 @@ networks:
 var printedRuleCommand = regexp.MustCompile(`(?m)type as root:\s+(.*)$`)
 
 // TestMigrateKeepsTheHostsRulesInEffect moves a project under rules that do not name its bridge, and types what weft
-// prints. TestWeftNamesEveryRuleThatWorksDifferently has many more rules, but moves nothing.
+// prints. The test with generated rules has many more, but no project.
 func TestMigrateKeepsTheHostsRulesInEffect(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)

@@ -20,28 +20,78 @@ func (s Set) String() string {
 	return fmt.Sprintf("%s (IPv6: %t):\n    %s", s.Name, s.IPv6, strings.Join(s.Commands, "\n    "))
 }
 
-func (s Set) mentions(text string) bool {
-	return slices.ContainsFunc(s.Commands, func(command string) bool { return strings.Contains(command, text) })
+func (s Set) family() int {
+	if s.IPv6 {
+		return 1
+	}
+	return 0
+}
+
+// mentions reports whether the commands have any of the texts.
+func (s Set) mentions(texts ...string) bool {
+	script := strings.Join(s.Commands, "\n")
+	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(script, text) })
 }
 
 // NamesBridge reports whether a rule selects Docker's or weft's bridges by their names.
-func (s Set) NamesBridge() bool { return s.mentions("br-") || s.mentions("wfb") }
+func (s Set) NamesBridge() bool { return s.mentions("br-", "br+", "br*", "$BRIDGE", "wfb") }
 
-// Generate returns different sets, always the same for a seed. They take the places in turns, so that each occurs.
+// NamesContainer reports whether a rule may have the address of a container. Many of Docker's rules do, and those that
+// are edited or copied outlast their network.
+func (s Set) NamesContainer() bool {
+	return s.mentions("SERVER", "$SIBLINGS", "narrow_rules", "copy_rules")
+}
+
+// ChangesDockersRules reports whether the set does more than add rules beside those of Docker.
+func (s Set) ChangesDockersRules() bool { return s.mentions(" -F", "_rules ") }
+
+// ChangesRouting reports whether the set has routing rules.
+func (s Set) ChangesRouting() bool { return s.mentions("$IPROUTE") }
+
+// filterBridges is the command that lets the rules see the packets between siblings too.
+const filterBridges = "filter_bridges 1"
+
+// Generate returns different sets, always the same for a seed. They take the shapes and places in turns, so that each
+// occurs.
 func Generate(count int, seed uint64) (list []Set) {
 	g := generator{rand.New(rand.NewPCG(seed, seed)), places()}
-	shapes := []func(place) []string{g.single, g.markAndMatch, g.single, g.exception, g.markAndMatch, g.unrelatedPair, g.savedMark}
+	shapes := []struct {
+		name     string
+		commands func(place) []string
+	}{
+		{"single", g.single},
+		{"flush", g.flush},
+		{"mark", g.markAndMatch},
+		{"routing", g.routing},
+		{"exception", g.exception},
+		{"address", g.containerAddress},
+		{"single", g.single},
+		{"edit", g.deleteOrNarrow},
+		{"mark", g.markAndMatch},
+		{"bridge", g.bridgeUnderDropPolicy},
+		{"pair", g.unrelatedPair},
+		{"copy", g.copyRules},
+		{"saved mark", g.savedMark},
+		{"admit", g.admit},
+	}
 	known := map[string]bool{}
 	for len(list) < count {
 		n := len(list)
-		s := Set{Name: fmt.Sprint("set ", n), IPv6: g.IntN(4) == 0, Commands: shapes[n%len(shapes)](g.places[n%len(g.places)])}
-		if key := fmt.Sprint(s.IPv6, s.Commands); !known[key] {
-			known[key] = true
-			list = append(list, s)
+		shape := shapes[n%len(shapes)]
+		s := Set{Name: fmt.Sprintf("set %d, %s", n, shape.name), IPv6: g.IntN(4) == 0, Commands: shape.commands(g.places[n%len(g.places)])}
+		if n%5 == 4 {
+			s.Commands = append(s.Commands, filterBridges)
 		}
+		for known[s.key()] { // Some shapes have few forms.
+			s.Commands = append(s.Commands, g.single(g.placeWhere(place.isNft))...)
+		}
+		known[s.key()] = true
+		list = append(list, s)
 	}
 	return list
 }
+
+func (s Set) key() string { return fmt.Sprint(s.IPv6, s.Commands) }
 
 type generator struct {
 	*rand.Rand
@@ -49,6 +99,11 @@ type generator struct {
 }
 
 func pick[T any](g generator, list []T) T { return list[g.IntN(len(list))] }
+
+// some returns each element with a chance of one half.
+func some[T any](g generator, list []T) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(T) bool { return g.IntN(2) == 0 })
+}
 
 // placeWhere returns any of the places that pass a test.
 func (g generator) placeWhere(test func(place) bool) place {
@@ -66,11 +121,15 @@ func (g generator) unrelatedPair(p place) []string {
 // exception returns a rule that blocks, and one above it that exempts some packets.
 func (g generator) exception(p place) []string {
 	exempting := g.rule(p, pick(g, []phrase{accept, back}), 1)
-	blocking := g.rule(p, pick(g, p.blockers()), g.IntN(2))
+	return p.inOrder(exempting, g.rule(p, pick(g, p.blockers()), g.IntN(2)))
+}
+
+// inOrder sorts two commands so that the first one's rule ends up above the other's.
+func (p place) inOrder(upper, lower string) []string {
 	if p.last {
-		return []string{exempting, blocking}
+		return []string{upper, lower}
 	}
-	return []string{blocking, exempting}
+	return []string{lower, upper}
 }
 
 // markAndMatch returns a rule that marks packets before or while they are forwarded, and one that asks for the mark.
@@ -87,7 +146,7 @@ func (g generator) savedMark(p place) []string {
 	asking := pick(g, slices.Concat(markMatches["mark"], markMatches["connmark"]))
 	return []string{
 		g.rule(arriving, restoreMark, 0),
-		g.rule(arriving, markers[0], g.IntN(2), phrase{"state", "-m conntrack --ctstate NEW", "ct state new"}),
+		g.rule(arriving, markers[0], g.IntN(2), newConnection),
 		g.rule(leaving, saveMark, 0),
 		g.rule(p, pick(g, p.blockers()), g.IntN(2), asking),
 	}

@@ -4,206 +4,190 @@ package adminrules
 
 import (
 	"fmt"
-	"net/netip"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-)
-
-// network is a bridge network with one container, which has the same name.
-type network struct {
-	name      string
-	subnets   [2]string // for IPv4 and IPv6
-	published int       // the host's port for the container's port 80
-}
-
-// DockersNetwork is the name of the network that would move.
-const DockersNetwork = "dockers"
-
-var (
-	dockers = network{DockersNetwork, [2]string{"10.201.0.0/24", "fd00:201::/64"}, 8080}
-	wefts   = network{"wefts", [2]string{"10.201.1.0/24", "fd00:201:0:1::/64"}, 8081}
-	other   = network{name: "other", subnets: [2]string{"10.203.0.0/24", "fd00:203::/64"}}
 )
 
 const (
 	// decoyPort is that of a server on the host, to which rules redirect.
 	decoyPort = 9
-	// forwardedPort is not published, but a rule may forward it: at the host's first address to Docker's network, and at
-	// its second to weft's.
+	// forwardedPort is not published, but a rule may forward it.
 	forwardedPort = 9080
 )
 
-// These are the addresses on the LAN, for IPv4 and IPv6. Only the client has a route to the containers.
+// These are addresses and subnets for IPv4 and IPv6.
 var (
 	hostAddrs     = [2]string{harness.Host4, harness.Host6}
 	secondAddrs   = [2]string{harness.Second4, harness.Second6}
 	clientAddrs   = [2]string{harness.Client4, harness.Client6}
 	strangerAddrs = [2]string{"198.51.100.101", "2001:db8:1::101"}
+	distantAddrs  = [2]string{"203.0.113.9", "2001:db8:9::9"}
+	otherSubnets  = [2]string{"10.203.0.0/24", "fd00:203::/64"}
 )
 
-func (n network) gateway(family int) string {
-	return netip.MustParsePrefix(n.subnets[family]).Addr().Next().String()
-}
-
-func (n network) container(family int) string {
-	return netip.MustParseAddr(n.gateway(family)).Next().String()
-}
-
-// Site is a host with both drivers' networks, a third of Docker's, and two machines on its LAN.
+// Site is a host with a network of Docker's, its twin on weft, a third network, and three machines outside.
 type Site struct {
 	*harness.Engine
-	stranger *harness.Machine
-	pids     map[string]string // of the containers
-	baseline [2]string         // the output of iptables-save and ip6tables-save without a set
+	dockers, twin *network
+	networkID     string // of Docker's network, as the site has created it
+	outsiders     map[string]party
+
+	// These have the output of iptables-save and ip6tables-save without a set.
+	baseline, withoutDockersNetwork [2]string
 }
 
 // NewSite starts a site, which ends with the test.
 func NewSite(t *testing.T) *Site {
 	t.Helper()
-	s := &Site{Engine: harness.NewEngine(t, nil), pids: map[string]string{}}
-	s.InstallPlugin(t)
-	s.Allow(" FORWARD ", 0, 1<<20, "the test changes FORWARD while the plugin runs")
-	s.stranger = s.LAN.Station(t, "stranger", strangerAddrs[0]+"/24", strangerAddrs[1]+"/64")
-	for _, n := range []network{other, dockers, wefts} {
-		s.addNetwork(t, n)
+	netnstest.NeedBridgeNetfilter(t)
+	s := &Site{
+		Engine: harness.NewEngine(t, nil),
+		dockers: &network{
+			name: DockersNetwork, subnets: [2]string{"10.201.0.0/24", "fd00:201::/64"},
+			published: map[string]int{server: 8080, sibling: 8082}, forwardedAt: hostAddrs,
+		},
+		twin: &network{
+			name: "wefts", subnets: [2]string{"10.201.1.0/24", "fd00:201:0:1::/64"},
+			published: map[string]int{server: 8081, sibling: 8083}, forwardedAt: secondAddrs,
+		},
 	}
-	s.Serve(t, fmt.Sprint("tcp:", decoyPort))
-	s.LAN.Client.Serve(t, "tcp:80")
-	s.stranger.Serve(t, "tcp:80")
+	s.InstallPlugin(t)
+	s.Allow("", 0, 1<<20, "the test changes the firewall and the routing rules while the plugin runs")
+	s.addOutsiders(t)
+	s.addTwin(t)
 	for family := range 2 {
 		s.shell(t, family, `$IPTABLES -N BANNED; $IPTABLES -A BANNED ! -s $CLIENT -j DROP
 			ipset create clients-$IP hash:net family $INET; ipset add clients-$IP $CLIENT`)
 	}
-	waittest.For(t, "all paths but the unpublished ones are open", func() error { return s.Probe(t, firstTimeout).checkUsual() })
-	s.keepNeighbors(t)
-	s.Reconcile(t)
-	for family := range 2 {
-		s.baseline[family] = s.shell(t, family, "$IPTABLES-save")
-	}
+	s.withoutDockersNetwork = s.saveIptables(t)
+	s.startDockersNetwork(t)
 	return s
 }
 
-func (s *Site) addNetwork(t *testing.T, n network) {
+func (s *Site) addOutsiders(t *testing.T) {
 	t.Helper()
-	flags := []string{"--ipv6", "--subnet", n.subnets[0], "--subnet", n.subnets[1]}
-	if n == wefts {
-		s.WeftNetwork(t, n.name, append(flags, "-o", "masquerade_bridges=true")...) // as after weft migrate
-	} else {
-		s.Must(t, append([]string{"network", "create", n.name}, flags...)...)
-	}
-	args := []string{"--network", n.name, "--ip", n.container(0), "--ip6", n.container(1), "--hostname", n.name}
-	if n.published != 0 {
-		args = append(args, "-p", fmt.Sprint(n.published, ":80"))
-	}
-	s.Run(t, n.name, append(args, harness.Image, "/probe", "serve", "tcp:80", "tcp:81")...)
-	s.pids[n.name] = s.ContainerPID(t, n.name)
-}
-
-// keepNeighbors keeps the paths open although a rule drops neighbor discovery, which would close them at a random time.
-func (s *Site) keepNeighbors(t *testing.T) {
-	t.Helper()
-	for _, m := range []*harness.Machine{s.Machine, s.LAN.Client, s.stranger} {
+	s.Serve(t, fmt.Sprint("tcp:", decoyPort))
+	s.outsiders = map[string]party{}
+	for _, m := range []struct {
+		*harness.Machine
+		addrs [2]string
+	}{
+		{s.LAN.Client, clientAddrs},
+		{s.LAN.Station(t, stranger, strangerAddrs[0]+"/24", strangerAddrs[1]+"/64"), strangerAddrs},
+		{s.LAN.Station(t, distant, distantAddrs[0]+"/32", distantAddrs[1]+"/128"), distantAddrs},
+	} {
+		m.Serve(t, "tcp:80")
 		m.KeepNeighbors(t)
+		s.outsiders[m.Name] = party{"/proc/" + m.PID() + "/ns/net", m.addrs}
 	}
-	for _, pid := range s.pids {
-		s.Net(t, "nsenter", "--net="+s.File("/proc", pid, "ns/net"), "sh", "-ec", harness.NeighborDelay, "36000")
+	for family := range 2 {
+		s.outsiders[distant].shell(t, s.script(family, "$IPROUTE route add $LAN dev lan0"))
+		s.shell(t, family, "$IPROUTE route replace default via $DISTANT dev lan0 onlink")
 	}
+	s.Net(t, "ip", "route", "add", "unreachable", harness.NameServer) // Look-ups fail at once, as without a default route.
+
+	s.Must(t, "network", "create", other, "--ipv6", "--subnet", otherSubnets[0], "--subnet", otherSubnets[1])
+	s.Run(t, other, "--network", other, harness.Image, "/probe", "serve", "tcp:81")
+	s.outsiders[other] = s.findContainer(t, other, other)
 }
 
-// nftRule is a shell function that adds a rule to the chain of the table inet admin with a type, hook and priority.
-const nftRule = `nft_rule() {
-	nft "table inet admin {
-		set clients-$IP { type $ADDRESS_TYPE; elements = { $CLIENT }; }
-		chain $1-$2$3 { type $1 hook $2 priority $3; }
-	}
-	insert rule inet admin $1-$2$3 $4"
-}
-`
-
-// script returns commands with the variables for an IP family.
-func (s *Site) script(family int, commands string) string {
-	variables := [2]string{
-		"IPTABLES=iptables IP=ip INET=inet ADDRESS_TYPE=ipv4_addr LAN=198.51.100.0/24 NETWORKS=10.201.0.0/23",
-		"IPTABLES=ip6tables IP=ip6 INET=inet6 ADDRESS_TYPE=ipv6_addr LAN=2001:db8:1::/64 NETWORKS=fd00:201::/63",
-	}[family]
-	decoy := netip.AddrPortFrom(netip.MustParseAddr(hostAddrs[family]), decoyPort)
-	return fmt.Sprintf("set -f; %s HOST=%s SECOND=%s CLIENT=%s OTHER=%s DECOY=%s DOCKERS_SERVER=%s WEFTS_SERVER=%s\n%s%s",
-		variables, hostAddrs[family], secondAddrs[family], clientAddrs[family], other.subnets[family], decoy,
-		dockers.container(family), wefts.container(family), nftRule, commands)
-}
-
-func (s *Site) shell(t *testing.T, family int, commands string) string {
+// startDockersNetwork creates the network, and saves the firewall once all paths are as usual.
+func (s *Site) startDockersNetwork(t *testing.T) {
 	t.Helper()
-	return s.Net(t, "sh", "-ec", s.script(family, commands))
-}
-
-func (s Set) family() int {
-	if s.IPv6 {
-		return 1
-	}
-	return 0
+	s.addDockersNetwork(t)
+	s.Net(t, "sh", "-ec", harness.NeighborDelay, neighborLifetime)
+	waittest.For(t, "the usual paths are open, and no others", func() error { return s.ProbeTwins(t, Timeouts[0]).checkUsual() })
+	s.baseline = s.saveIptables(t)
 }
 
 // Apply adds the rules of a set.
 func (s *Site) Apply(t *testing.T, set Set) {
 	t.Helper()
 	s.shell(t, set.family(), strings.Join(set.Commands, "\n"))
-	s.awaitHook(t, set)
+	s.awaitPlugin(t, set)
 }
 
-// awaitHook lets the plugin move its rules in FORWARD, if the set has any there.
-func (s *Site) awaitHook(t *testing.T, set Set) {
+// awaitPlugin lets the plugin follow a set that may change FORWARD or the routing rules.
+func (s *Site) awaitPlugin(t *testing.T, set Set) {
 	t.Helper()
-	if set.mentions("filter -I FORWARD") || set.mentions("filter -A FORWARD") {
+	if set.mentions(" FORWARD", " -F") || set.ChangesRouting() {
 		s.Reconcile(t)
 	}
 }
 
-// Reset deletes the rules of a set, and those that were typed as its remedies.
-func (s *Site) Reset(t *testing.T, set Set) {
+// ForgetNeighbors makes the containers of Docker's network and their gateway look each other up again, as after a move.
+// A rule that drops neighbor discovery then has the same effect before and after it.
+func (s *Site) ForgetNeighbors(t *testing.T) {
 	t.Helper()
-	for family, baseline := range s.baseline {
-		script := deletions(s.shell(t, family, "$IPTABLES-save"), baseline)
-		s.shell(t, family, "$IPTABLES-restore --noflush <<'END'\n"+script+"END")
+	s.Net(t, "ip", "neighbor", "flush", "dev", s.bridge())
+	for _, c := range s.dockers.containers {
+		c.shell(t, "ip neighbor flush all")
 	}
-	s.shell(t, 0, `for table in "inet admin" "ip local_nat" "ip6 local_nat"; do echo "add table $table; delete table $table"; done | nft -f -`)
-	if set.mentions("ip rule") {
-		s.shell(t, 0, "ip rule del priority 100; ip rule del priority 101; ip route flush table 100")
-	}
-	s.awaitHook(t, set)
 }
 
-// savedLine matches a line of iptables-save, which may go on within the quotes of a comment.
-var savedLine = regexp.MustCompile(`([^"\n]|"(\\.|[^"\\])*")*\n`)
+// FollowMove finds the containers after weft migrate. It returns false if Docker's network is still the same.
+func (s *Site) FollowMove(t *testing.T) (replaced bool) {
+	t.Helper()
+	s.findContainers(t, s.dockers)
+	return s.isReplaced(t)
+}
 
-// deletions returns the input for iptables-restore that deletes the rules which an earlier output of iptables-save lacks.
-func deletions(saved, baseline string) string {
+func (s *Site) isReplaced(t *testing.T) bool {
+	t.Helper()
+	var now struct{ ID string }
+	if err := s.Get("/networks/"+DockersNetwork, &now); err != nil {
+		t.Fatal(err)
+	}
+	return now.ID != s.networkID
+}
+
+// Reset takes back a set, the commands that were typed as its remedies, and a move.
+func (s *Site) Reset(t *testing.T, set Set) {
+	t.Helper()
+	commands := []string{"reset_nftables", restoreCommands(s.baseline)}
+	if set.ChangesRouting() {
+		commands = append(commands, "reset_routing")
+	}
+	if set.mentions(filterBridges) {
+		commands = append(commands, "filter_bridges 0")
+	}
+	s.shell(t, set.family(), strings.Join(commands, "\n"))
+	if !s.isReplaced(t) {
+		s.awaitPlugin(t, set)
+		return
+	}
+	s.Must(t, "rm", "-f", s.dockers.containerName(server), s.dockers.containerName(sibling))
+	s.Must(t, "network", "rm", DockersNetwork)
+	s.shell(t, 0, restoreCommands(s.withoutDockersNetwork))
+	s.startDockersNetwork(t)
+}
+
+// saveIptables returns the rules of both IP families, once the plugin has placed its own.
+func (s *Site) saveIptables(t *testing.T) (saved [2]string) {
+	t.Helper()
+	s.Reconcile(t)
+	for family := range 2 {
+		saved[family] = s.shell(t, family, "$IPTABLES-save")
+	}
+	return saved
+}
+
+// restoreCommands returns a script that replaces all rules of iptables. It keeps the built-in chains, whose age decides
+// between equal priorities.
+func restoreCommands(saved [2]string) string {
 	var script strings.Builder
-	var wanted string       // the baseline's part for the present table
-	var kept map[string]int // the number of its rules so far, by chain
-	for _, line := range savedLine.FindAllString(saved, -1) {
-		rule, isRule := strings.CutPrefix(line, "-A ")
-		chain, _, _ := strings.Cut(rule, " ")
-		switch {
-		case strings.HasPrefix(line, "*"):
-			_, wanted, _ = strings.Cut(baseline, line)
-			wanted, _, _ = strings.Cut(wanted, "COMMIT")
-			kept = map[string]int{}
-			script.WriteString(line)
-		case line == "COMMIT\n":
-			script.WriteString(line)
-		case !isRule:
-		case strings.Contains(wanted, line):
-			kept[chain]++
-		case strings.Count(line, "\n") > 1: // iptables-restore cannot read such a rule.
-			fmt.Fprintf(&script, "-D %s %d\n", chain, kept[chain]+1)
-		default:
-			script.WriteString("-D " + rule)
+	for family, program := range []string{"iptables-restore", "ip6tables-restore"} {
+		fmt.Fprintf(&script, "%s --noflush <<'END'\n", program)
+		for _, table := range []string{"filter", "nat", "mangle", "raw", "security"} {
+			_, content, _ := strings.Cut(saved[family], "*"+table+"\n")
+			content, _, _ = strings.Cut(content, "COMMIT\n")
+			fmt.Fprintf(&script, "*%s\n-F\n%sCOMMIT\n", table, content)
 		}
+		script.WriteString("END\n")
 	}
 	return script.String()
 }

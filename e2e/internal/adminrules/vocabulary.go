@@ -69,6 +69,8 @@ type phrase struct {
 	iptables, nft string
 }
 
+var newConnection = phrase{"state", "-m conntrack --ctstate NEW", "ct state new"}
+
 // Each match holds for both networks, or for neither, unless it names their bridges.
 var matches = []phrase{
 	{"-i", "-i lan0", "iifname lan0"},
@@ -93,7 +95,7 @@ var matches = []phrase{
 	{"port", "-p tcp --sport 80", "tcp sport 80"},
 	{"port", "-p tcp -m multiport ! --dports 22,80", "tcp dport != { 22, 80 }"},
 	{"port", "-p tcp -m conntrack --ctorigdstport 8080:8081", "meta l4proto tcp ct original proto-dst 8080-8081"},
-	{"state", "-m conntrack --ctstate NEW", "ct state new"},
+	newConnection,
 	{"state", "-m state --state ESTABLISHED,RELATED", "ct state established,related"},
 	{"state", "-m conntrack --ctstate DNAT", "ct status dnat"},
 	{"state", "-m conntrack --ctdir REPLY", "ct direction reply"},
