@@ -48,7 +48,8 @@ func widenIptables(rule, name, others string) string {
 func (l Listings) widenNftables(rule, name, others string) string {
 	place, text, _ := strings.Cut(strings.TrimPrefix(rule, "nft "), ": ")
 	handle := l.handleOf(place, text)
-	if handle == "" || strings.Contains(text, " : ") { // An element of a map needs a value.
+	hasMap, hasOwnChain := strings.Contains(text, " : "), strings.HasSuffix(text, "{")
+	if handle == "" || hasMap || hasOwnChain {
 		return ""
 	}
 	names := func(quoted string) bool { return Match{iface: strings.Trim(quoted, `"`)}.HasInterface(name) }
