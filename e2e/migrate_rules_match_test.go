@@ -38,7 +38,7 @@ func newRuledHost(t *testing.T, e *harness.Engine, flags string) ruledHost {
 		h.types("compose --profile once up -d first && compose up -d")
 	}
 	h.types("docker rm -f first")
-	t.Cleanup(func() { h.shell("iptables -F DOCKER-USER; nft delete table inet mine") })
+	t.Cleanup(func() { h.shell("iptables -F DOCKER-USER; nft delete table inet mine; nft delete table inet broken; nft delete table bridge broken") })
 	return h
 }
 
@@ -109,6 +109,9 @@ func TestRollbackKeepsTheAddressesAndTheBridgeThatRulesName(t *testing.T) {
 		t.Helper()
 		wantSame := h.admitsOnlyWeb()
 		bridge := "br-" + h.e.Must(t, "network", "inspect", "-f", "{{.Id}}", h.network)[:12]
+		if h.startedByCompose1(t) { // With a rule for the exact name, its projects do not move.
+			bridge = "br-+"
+		}
 		h.types("iptables -I DOCKER-USER -i " + bridge + " -p udp --dport 9 -j DROP")
 		const dropPings = `nft 'table inet broken { chain guard { type filter hook input priority 0; icmp type echo-request drop; }; }'`
 		if h.flags == "--in-place" { // The repetition has only the journal to go by.
@@ -120,7 +123,7 @@ func TestRollbackKeepsTheAddressesAndTheBridgeThatRulesName(t *testing.T) {
 		h.reads(h.failsToMove(dropPings), "no longer reaches its gateway", "!undoing failed")
 		h.types("nft delete table inet broken")
 		wantSame("after a rollback")
-		h.types("ip link show " + bridge)
+		h.reads(h.types("ip link show type bridge"), strings.TrimSuffix(bridge, "+"))
 		if h.network == "shop_default" {
 			h.reads(h.types("compose up -d"), "!Recreat")
 			h.e.Dials(t, "web", "db", "db")

@@ -47,7 +47,7 @@ func (sc Scope) NeedsBridgeName(old, now Network) bool {
 func (sc Scope) widenAdvice(r hostrules.Rule, old, now Network) string {
 	pattern := cmp.Or(now.Options[record.OptionBridgeName], fmt.Sprintf("%.3s+", now.BridgeName()))
 	command := sc.Rules.WidenCommand(r.Text, old.BridgeName(), pattern)
-	if command == "" {
+	if command == "" || now.ID != "" { // After the plan, the advice is part of an error, which has one line.
 		return ""
 	}
 	return " in the file that it comes from; until the next reboot, type as root:\n    " + command

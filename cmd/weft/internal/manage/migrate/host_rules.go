@@ -17,7 +17,11 @@ func (p *Plan) keepBridgeNames(override map[string]network) {
 		if p.config.Networks[key].Options[record.OptionBridgeName] != "" {
 			continue
 		}
-		name, note := scope.BridgeNameOnWeft(before[p.config.networkName(key)])
+		old := before[p.config.networkName(key)]
+		if p.compose.v1 && scope.NeedsBridgeName(old, compare.Network{Driver: "bridge"}) { // A rollback could not restore it.
+			continue
+		}
+		name, note := scope.BridgeNameOnWeft(old)
 		if name != "" {
 			override[key].Options[record.OptionBridgeName] = name
 		}

@@ -83,3 +83,12 @@ func TestBridgeStaysInFirewalldsZone(t *testing.T) {
 	p.rules.Nftables = []hostrules.NftablesListing{{Table: "inet firewalld"}}
 	wantPlanned(t, p, "!bridge.name:", "outside firewalld's zone", "Opens:")
 }
+
+func TestCompose1KeepsNoBridgeNameThatARollbackWouldLose(t *testing.T) {
+	for bridge, want := range (texts{"br-+": "bridge.name: br-", "br-0123456789ab": "Opens:"}) {
+		p := livePlan(t, plainProject, nil)
+		p.compose.v1 = true
+		p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -o "+bridge+" -j DROP")
+		wantPlanned(t, p, want)
+	}
+}
