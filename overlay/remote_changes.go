@@ -177,7 +177,7 @@ func (c *Cluster) save(ctx context.Context, vni uint32, n *network) error {
 		return errors.Join(c.c.Boot.Delete(ctx, key), c.c.Boot.Delete(ctx, fmt.Sprintf("%s%d", servicesKey, vni)))
 	}
 	var others []cluster.Report
-	now := time.Now().UTC()
+	now := c.table.Now().UTC()
 	for _, k := range c.table.Reports() {
 		if k.Advertisement.VNI == vni && k.Advertisement.Host != c.c.Host {
 			k.Saved = now

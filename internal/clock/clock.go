@@ -1,53 +1,50 @@
-// Package clock is the time by which leases, names and known addresses age. It is the system's time, unless a test of the
-// whole program lets hours pass at once: a Go program reads the clock without the C library, and a time namespace
-// shifts neither the date nor a running process.
+// Package clock separates the time that passes from the date, which NTP or the user may set at any moment.
+//
+// A time from [Now] has both: the date, and Go's monotonic reading, by which times are compared. UTC, Round, Truncate
+// and every encoding drop that reading. So a time by which something waits or ages stays in memory as Now has returned
+// it. [Date] converts it for a record or for people, and [FromDate] converts it back. A date that records an order comes
+// from [NotBefore].
+//
+// The monotonic clock stands still while the machine is suspended; see dhcp.Asleep.
 package clock
 
-import (
-	"os"
-	"sync/atomic"
-	"time"
-)
+import "time"
 
-// OffsetVariable is the environment variable with which a test names the file for [FollowOffset]. It is no setting of the
-// plugin.
-const OffsetVariable = "WEFT_TEST_CLOCK"
-
-// pollInterval is how often a timer looks whether a test has advanced the clock.
-const pollInterval = 100 * time.Millisecond
-
-var offsetFile atomic.Pointer[string]
-
-// FollowOffset sets the clock ahead by the duration that a file has at each moment. It does nothing if file is "".
-func FollowOffset(file string) {
-	if file != "" {
-		offsetFile.Store(&file)
-	}
-}
-
-// Now is like [time.Now].
+// Now is like [time.Now], but follows the offsets of a test.
 func Now() time.Time {
-	file := offsetFile.Load()
-	if file == nil {
-		return time.Now()
+	now := time.Now()
+	if file := offsetFile.Load(); file != nil {
+		passed, date := readOffsets(*file)
+		return ShiftDate(now.Add(passed), date)
 	}
-	text, _ := os.ReadFile(*file)
-	offset, _ := time.ParseDuration(string(text)) // Without a file or a duration, there is no offset.
-	return time.Now().Add(offset)
+	return now
 }
 
-// After is like [time.After].
-func After(d time.Duration) <-chan time.Time {
-	if offsetFile.Load() == nil {
-		return time.After(d)
-	}
-	end := Now().Add(d)
-	fired := make(chan time.Time, 1)
-	go func() {
-		for Now().Before(end) {
-			<-time.After(pollInterval)
+// Step returns how far the date was set forward between two times, in whole seconds. A suspend counts too.
+func Step(from, to time.Time) time.Duration {
+	byDate := to.Round(0).Sub(from.Round(0))
+	return (byDate - to.Sub(from)).Round(time.Second)
+}
+
+// Date returns t in UTC, as far from the date of now as it is from now.
+func Date(t, now time.Time) time.Time { return t.UTC().Add(Step(t, now)) }
+
+// FromDate converts the date of a past event to a time that later steps of the date do not affect. A date in the future
+// counts as now.
+func FromDate(date, now time.Time) time.Time { return now.Add(-max(now.Sub(date), 0)) }
+
+// NotBefore returns the date of now in UTC. If the date was set back since one of some earlier events, it returns the
+// moment after the last of them, which keeps their order.
+func NotBefore(now time.Time, earlier ...time.Time) time.Time {
+	date := now.UTC()
+	last := date
+	for _, t := range earlier {
+		if t.After(last) {
+			last = t.UTC()
 		}
-		fired <- Now()
-	}()
-	return fired
+	}
+	if last.After(date) {
+		return last.Add(time.Nanosecond)
+	}
+	return date
 }

@@ -7,8 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"time"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/ipam/book"
@@ -63,7 +63,7 @@ func (s *Host) Take(ctx context.Context, k space.Pool, a netip.Addr, g Grant) (u
 // claim writes the claim to an address. If the outcome is unknown, it repeats the write until this
 // claim or another one is there.
 func (s *Host) claim(ctx context.Context, key string, as book.Kind, owner string, bindingRev uint64, takeOver bool) (uint64, error) {
-	c := Claim{Version: store.RecordVersion, Kind: as, Host: s.ID, Name: s.Name, Owner: owner, Nonce: rand.Text(), Created: time.Now().UTC()}
+	c := Claim{Version: store.RecordVersion, Kind: as, Host: s.ID, Name: s.Name, Owner: owner, Nonce: rand.Text(), Created: clock.Now().UTC()}
 	v, err := json.Marshal(c)
 	if err != nil {
 		return 0, err
@@ -132,7 +132,7 @@ func (s *Host) Release(ctx context.Context, k space.Pool, a netip.Addr) error {
 
 // Keep writes the claim of a name whose container is gone, unless the address has a claim.
 func (s *Host) Keep(ctx context.Context, k space.Pool, b book.Binding) error {
-	c := Claim{Version: store.RecordVersion, Kind: book.Kept, Owner: b.Name, Created: time.Now().UTC(), Released: b.Released}
+	c := Claim{Version: store.RecordVersion, Kind: book.Kept, Owner: b.Name, Created: clock.Now().UTC(), Released: b.Released}
 	v, err := json.Marshal(c)
 	if err != nil {
 		return err
@@ -195,7 +195,7 @@ func (s *Host) endClaim(ctx context.Context, r store.Record, c Claim) error {
 	if c.Owner == "" {
 		return s.store.Remove(ctx, r)
 	}
-	c.Kind, c.Host, c.Name, c.Nonce, c.Released = book.Kept, "", "", "", time.Now().UTC()
+	c.Kind, c.Host, c.Name, c.Nonce, c.Released = book.Kept, "", "", "", clock.Now().UTC()
 	return s.rewrite(ctx, r, c)
 }
 

@@ -99,7 +99,7 @@ func (d Disk) put(ctx context.Context, key string, rec any, beside store.Batch) 
 
 // PutPool writes the record of a pool.
 func (d Disk) PutPool(ctx context.Context, k space.Pool, rec Pool, beside store.Batch) error {
-	rec.Version, rec.Created = store.RecordVersion, time.Now().UTC()
+	rec.Version, rec.Created = store.RecordVersion, clock.Now().UTC()
 	_, err := d.put(ctx, poolKeys+k.String(), rec, beside)
 	return err
 }

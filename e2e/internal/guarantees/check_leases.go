@@ -102,7 +102,7 @@ func (r *runner) checkRenewed(active *lanRun) error {
 	err := r.eventuallyInTime(func() error {
 		table, status := r.site.router.leases(), r.status()
 		for _, ip := range addresses {
-			if shown := status.lease(ip); time.Until(table[ip].expires) < fresh || !shown.isGood() || shown.Expires.Sub(r.now()) < fresh {
+			if shown := status.lease(ip); time.Until(table[ip].expires) < fresh || !shown.isGood() || shown.Expires.Sub(r.hostDate()) < fresh {
 				return violationf(leasesAreValid, "the lease of %s for %s is not renewed: the router has %v, and weft %v", ip, active.container, table[ip], shown)
 			}
 		}
@@ -112,6 +112,7 @@ func (r *runner) checkRenewed(active *lanRun) error {
 	active.awaitsLease = false
 	r.routerHasAnswered(active.network)
 	r.client(active.container).validUntil = r.now().Add(fresh - timeMargin)
+	r.client(active.container).ageUnknown = false
 	return err
 }
 

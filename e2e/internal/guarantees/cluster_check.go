@@ -45,6 +45,7 @@ func (r *clusterRunner) checkAddress(who resident, state containerState) error {
 	}
 	r.promised[who] = got
 	delete(r.handedOver, who)
+	delete(r.networkRemoved, who)
 	return r.checkNotTaken(who, got.ip)
 }
 
@@ -65,7 +66,11 @@ func (r *clusterRunner) checkNotTaken(who resident, ip netip.Addr) error {
 
 func (r *clusterRunner) noteHandOver(p place) {
 	for who := range r.promised {
-		if who.place == p && p.network != rangedOverlay {
+		if who.place != p {
+			continue
+		}
+		r.networkRemoved[who] = true
+		if p.network != rangedOverlay {
 			r.handedOver[who] = true
 		}
 	}

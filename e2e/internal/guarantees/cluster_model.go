@@ -55,6 +55,7 @@ var clusterScenario = scenario{
 		{kind: cableOut, weight: 1, host: true},
 		{kind: cableIn, weight: 20, host: true},
 	},
+	dateChanges:    append([]syntax{{kind: dateStrays, weight: 1, host: true}}, dateSteps...),
 	commandsInARow: 6,
 	newModel:       func() stateMachine { return newClusterModel() },
 	drawNetworks:   drawClusterNetworks,

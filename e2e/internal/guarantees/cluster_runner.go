@@ -14,11 +14,13 @@ import (
 // clusterRunner plays a history of a cluster.
 type clusterRunner struct {
 	*judge
-	lan        *harness.LAN
-	hosts      map[string]*quickEngine
-	model      *clusterModel
-	promised   map[resident]address
-	handedOver map[resident]bool // the names that have not run since their host removed a network with a shared pool
+	lan            *harness.LAN
+	hosts          map[string]*quickEngine
+	model          *clusterModel
+	promised       map[resident]address
+	handedOver     map[resident]bool // the names that have not run since their host removed a network with a shared pool
+	networkRemoved map[resident]bool // the same for all networks
+	strayed        map[string]bool   // the hosts whose date is behind that of the others
 }
 
 // resident is a container's name on a network of one host.
@@ -32,6 +34,7 @@ func newClusterRunner(j *judge) *clusterRunner {
 	r := &clusterRunner{
 		judge: j, lan: newLAN(j.t, harness.UnderlayAddr(1)), hosts: map[string]*quickEngine{},
 		model: newClusterModel(), promised: map[resident]address{}, handedOver: map[resident]bool{},
+		networkRemoved: map[resident]bool{}, strayed: map[string]bool{},
 	}
 	for i, name := range clusterHosts {
 		q := newQuickEngine(j.t, r.lan, name, harness.UnderlayAddr(i+1)+"/24")
@@ -120,6 +123,10 @@ func (r *clusterRunner) play(e Event) error {
 		q.switchOff(e.Kind == shutdown)
 	case boot:
 		q.switchOn(func() { r.configure(e.Host) })
+	case dateBack, dateForward:
+		r.stepDates(e)
+	case dateStrays:
+		r.strayDate(e.Host)
 	case cableOut:
 		setCable(r.t, r.lan, e.Host, "down")
 	case cableIn:

@@ -23,7 +23,7 @@ func Generate(way Way, seed, length int) History {
 		for len(g.history) < length {
 			t.Repeat(map[string]func(*rapid.T){"commands": g.commands, "incident": g.incident, "sequence": g.sequence})
 		}
-		return g.history[:length]
+		return g.withDateChanges(t, g.history[:length])
 	}).Example(seed)
 }
 

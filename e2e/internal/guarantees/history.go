@@ -45,6 +45,11 @@ const (
 	vlanBack    Kind = "vlan-back"
 	cardRenamed Kind = "card-renamed"
 
+	// These happen only without a real engine. In a cluster, the first two happen on all hosts.
+	dateBack    Kind = "date-back" // the date is set, as by NTP, and no time passes
+	dateForward Kind = "date-forward"
+	dateStrays  Kind = "date-strays" // that of one host is set back by less than the hosts tolerate, or corrected
+
 	// These happen only on one host with Docker 29.
 	job            Kind = "job"             // a container with a new name runs and is removed
 	rename         Kind = "rename"          // docker rename: web becomes db, or db web
@@ -104,6 +109,8 @@ const (
 	overIPv6 = "ipv6"
 	minutes  = "minutes"
 	hours    = "hours"
+	anHour   = "hour"
+	aYear    = "year"
 
 	longOutage   = "long-outage" // it outlasts the leases, and the router is late
 	cardAdded    = "card-added"  // from now on, a new card name swaps the names of two cards
@@ -146,6 +153,10 @@ func (e Event) Label() string {
 
 func (e Event) needsClock() bool {
 	return e.Kind == timePasses || e.Kind == leaseTaken || e.Option == longOutage
+}
+
+func (e Event) setsDate() bool {
+	return e.Kind == dateBack || e.Kind == dateForward || e.Kind == dateStrays
 }
 
 // History is what happens to the hosts, beginning with the installation of weft.

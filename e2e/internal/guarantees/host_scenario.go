@@ -14,6 +14,7 @@ var hostScenario = scenario{
 	networks:       networkNames(),
 	commands:       hostCommands,
 	incidents:      hostIncidents,
+	dateChanges:    dateSteps,
 	commandsInARow: 6,
 	newModel:       func() stateMachine { return newModel() },
 	drawNetworks:   drawRivalNetworks,

@@ -16,6 +16,7 @@ var lanScenario = scenario{
 	networks:       slices.Sorted(maps.Keys(catalog)),
 	commands:       lanCommands,
 	incidents:      lanIncidents,
+	dateChanges:    dateSteps,
 	commandsInARow: 3,
 	newModel:       func() stateMachine { return storyModel{newModel()} },
 	drawNetworks:   func(t *rapid.T) []string { return pick(t, lanSetups) },

@@ -34,6 +34,10 @@ func (r *runner) play(e Event) error {
 	case timePasses:
 		r.record(e)
 		return r.passTime(durations[e.Option])
+	case dateBack, dateForward:
+		r.record(e)
+		r.stepDate(e)
+		return nil
 	case leaseTaken:
 		r.record(e)
 		r.leaseToPhone(r.lastRun(e.Container).ip)

@@ -21,8 +21,9 @@ func (a address) String() string { return a.ip.String() + " (" + a.mac + ")" }
 // promisedAddress is an address that a name must get again.
 type promisedAddress struct {
 	address
-	leased       bool // the present network has a lease for it, so that the container starts without the router
-	lostByRouter bool // the router has lost its leases since
+	leased         bool // the present network has a lease for it, so that the container starts without the router
+	lostByRouter   bool // the router has lost its leases since
+	networkRemoved bool // the container has not run since its network was removed
 }
 
 // promisedAddresses is the model of "the address stays". Each deletion is an exception of docs/guarantees.md or
@@ -45,6 +46,7 @@ func (p promisedAddresses) before(m *model, e Event) {
 			delete(p, at)
 		case e.Kind == down:
 			promise.leased = false
+			promise.networkRemoved = true
 		}
 	}
 }

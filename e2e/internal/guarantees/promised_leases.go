@@ -36,6 +36,7 @@ type dhcpClient struct {
 	expiredAfter   time.Time // at the latest
 	heldAtShutdown bool      // it was certainly valid when the engine went down, during this event
 	outlivesExpiry bool      // it may be used after its expiry, until the router answers in its network
+	ageUnknown     bool      // the date was set since the grant, so a later plugin process may misjudge its age
 
 	// These say whether the router has that lease while the name does not run.
 	mustHold, mayHold bool
@@ -157,7 +158,7 @@ func (r *runner) mayStartWithoutServer(started *lanRun) bool {
 	}
 	for name, c := range r.clients {
 		mayUse := name == started.container || started.fixed
-		if mayUse && c.last == started.ip && (c.outlivesExpiry || r.stepBegan.Before(c.expiredAfter)) {
+		if mayUse && c.last == started.ip && (c.outlivesExpiry || c.ageUnknown || r.stepBegan.Before(c.expiredAfter)) {
 			return true
 		}
 	}
@@ -225,6 +226,7 @@ func (r *runner) recordLease(started *lanRun) {
 	c.idle = false
 	if started.confirmed {
 		c.validUntil = r.stepBegan.Add(leaseTime - timeMargin)
+		c.ageUnknown = false
 	}
 }
 

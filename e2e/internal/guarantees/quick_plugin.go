@@ -36,6 +36,9 @@ type pluginProcess struct {
 	log      harness.Transcript
 	cmd      *exec.Cmd // nil while it does not run
 	pid      int       // the plugin's own process, a child of cmd
+
+	skipped   time.Duration // the time that has passed beside the real time
+	dateShift time.Duration // how far the date was set forward
 }
 
 func (p *pluginProcess) stateDir() string    { return filepath.Join(p.host.Dir, "state") }
@@ -45,8 +48,23 @@ func (p *pluginProcess) clockFile() string   { return filepath.Join(p.host.Dir, 
 
 // setClockAhead sets the difference between the real time and that of this and all later processes.
 func (p *pluginProcess) setClockAhead(offset time.Duration) {
+	p.skipped = offset
+	p.writeClock()
+}
+
+// stepDate sets the date of this and all later processes forward or back. No time passes.
+func (p *pluginProcess) stepDate(step time.Duration) {
+	p.dateShift += step
+	p.writeClock()
+}
+
+func (p *pluginProcess) writeClock() {
+	offsets := p.skipped.String()
+	if p.dateShift != 0 { // Earlier releases read only one duration.
+		offsets += " " + p.dateShift.String()
+	}
 	draft := p.clockFile() + ".new"
-	if err := os.WriteFile(draft, []byte(offset.String()), 0o600); err != nil {
+	if err := os.WriteFile(draft, []byte(offsets), 0o600); err != nil {
 		p.t.Fatal(err)
 	}
 	if err := os.Rename(draft, p.clockFile()); err != nil {

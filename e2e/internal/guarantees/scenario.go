@@ -11,7 +11,7 @@ import (
 // Way is a way to run a history.
 type Way string
 
-// These are the ways. The first two play the same histories, but time passes only in the first.
+// These are the ways. The first two play the same histories, but time passes and the date changes only in the first.
 const (
 	Quick   Way = "quick"   // one host; the test makes the engine's calls
 	Docker  Way = "docker"  // one host with a real engine
@@ -30,13 +30,19 @@ func (w Way) scenarios() []scenario {
 
 func (w Way) scenario() scenario { return w.scenarios()[0] }
 
-func (w Way) canPlay(e Event) bool { return w == Quick || !e.needsClock() }
+func (w Way) canPlay(e Event) bool {
+	if e.setsDate() {
+		return w == Quick || w == Cluster
+	}
+	return w == Quick || !e.needsClock()
+}
 
 // scenario says which histories there are.
 type scenario struct {
 	containers, networks, hosts []string
 	commands, incidents         []syntax
-	commandsInARow              int // It makes commands more frequent than incidents, which take much longer.
+	dateChanges                 []syntax // see [generator.withDateChanges]
+	commandsInARow              int      // It makes commands more frequent than incidents, which take much longer.
 	newModel                    func() stateMachine
 	drawNetworks                func(*rapid.T) []string                     // It chooses the networks of one history.
 	drawOpening                 func(t *rapid.T, networks []string) []Event // It may be nil.
@@ -77,7 +83,7 @@ func (sc scenario) events(s syntax) []Event {
 func (w Way) allEvents() []Event {
 	var all []Event
 	for _, sc := range w.scenarios() {
-		for _, s := range slices.Concat(sc.commands, sc.incidents) {
+		for _, s := range slices.Concat(sc.commands, sc.incidents, sc.dateChanges) {
 			all = append(all, sc.events(s)...)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/supervise"
 )
@@ -57,7 +57,7 @@ func (g *Gossip) Ask(ctx context.Context, vni uint32) ([]cluster.Advertisement, 
 }
 
 func (q *networkQuery) take(m message) {
-	until := cluster.Latest(time.Now())
+	until := cluster.Latest(clock.Now())
 	for _, k := range m.Advertisements {
 		p := k.Advertisement
 		known, ok := q.advertisements[p.Host]

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -115,7 +116,7 @@ func (g *Gossip) changedCluster() bool {
 func (g *Gossip) saveMembers(ctx context.Context) {
 	g.saving.Lock()
 	defer g.saving.Unlock()
-	now, key := time.Now(), fingerprint(g.ring.GetPrimaryKey())
+	now, key := clock.Now(), fingerprint(g.ring.GetPrimaryKey())
 	alone, changed, gone := true, map[string]pastPeer{}, []string{}
 	g.mu.Lock()
 	for id, p := range g.peers {
