@@ -224,6 +224,8 @@ type endpoint struct {
 	// reprobe is set while a device may have one of the addresses unnoticed; see lan_reprobe.go. It is atomic because
 	// Reprobe holds no lock while it probes.
 	reprobe atomic.Pointer[reprobe.Schedule]
+	// created is rec.Created on the monotonic clock. It never changes.
+	created time.Time
 
 	// mu guards this group. Except for requester, writers also hold Driver.mu, so readers need either.
 	mu       sync.Mutex

@@ -190,7 +190,7 @@ func (d *Driver) adoptEndpointLocked(ctx context.Context, n *network, rec record
 	if err != nil {
 		return err
 	}
-	rec.Created, rec.Joined = d.now().UTC(), n.traits.Parent
+	rec.Created, rec.Joined = d.creationDate(n), n.traits.Parent
 	if n.traits.Spans {
 		rec.Timestamp = d.timestampForLocked(n, rec)
 	}

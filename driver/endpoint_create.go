@@ -193,7 +193,7 @@ func (d *Driver) completeEndpointLocked(n *network, rec *record.Endpoint, option
 // The caller holds n.mu, taken by lockForEndpoint.
 func (d *Driver) createEndpointLocked(ctx context.Context, r endpointRequest) error {
 	n, rec, name := r.n, r.rec, r.name
-	rec.Created = d.now().UTC()
+	rec.Created = d.creationDate(n)
 	if n.rec.Options.OVS() != "" || n.advertisesNamesLocked() {
 		rec.Container = name
 	}
@@ -295,7 +295,7 @@ func (d *Driver) addIfFreeLocked(n *network, rec record.Endpoint) (added, old, h
 	if other := d.holderOnSameLANLocked(n, rec); other != nil { // A conflicting endpoint may have been created since the address was probed.
 		return nil, nil, nil, inUseErrorLocked(other, rec)
 	}
-	added = &endpoint{rec: rec}
+	added = &endpoint{rec: rec, created: d.now()}
 	added.mu.Lock() // This is against the lock order, but cannot block: no other call has the endpoint yet.
 	n.addLocked(added)
 	return added, nil, nil, nil

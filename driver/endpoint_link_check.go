@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
 )
@@ -104,7 +105,7 @@ func (e *endpoint) loseLinkLocked() {
 // older endpoint on a parent has one of the same addresses, the older endpoint had lost its sub-interface, and the loss
 // was not stored. A search would mistake the newer container's interface for the older container's.
 func (d *Driver) addLoadedEndpoint(n *network, rec record.Endpoint) {
-	e := &endpoint{rec: rec, loaded: true, sandbox: rec.Sandbox}
+	e := &endpoint{rec: rec, created: clock.FromDate(rec.Created, d.started), loaded: true, sandbox: rec.Sandbox}
 	for _, a := range rec.Addrs {
 		older := n.holders[a.Addr().String()]
 		if older == nil || !older.rec.Joined || !older.rec.Created.Before(rec.Created) {
@@ -114,6 +115,23 @@ func (d *Driver) addLoadedEndpoint(n *network, rec record.Endpoint) {
 		older.loseLinkLocked()
 	}
 	n.addLocked(e)
+}
+
+// creationDate returns the date for a new endpoint's record. Even if the date was set back, addLoadedEndpoint must find
+// it later than those of endpoints that have lost their links, whose addresses it may have.
+func (d *Driver) creationDate(n *network) time.Time {
+	if !n.traits.Parent {
+		return d.now().UTC()
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var earlier []time.Time
+	for _, e := range n.endpoints {
+		if e.linkLost || e.rec.Left {
+			earlier = append(earlier, e.rec.Created)
+		}
+	}
+	return clock.NotBefore(d.now(), earlier...)
 }
 
 // maxSearches limits the searches for one sub-interface. A search can fail while other containers start or stop.

@@ -32,7 +32,7 @@ func (d *Driver) abandonedEndpoints(have datapath.State) []wanted {
 			if e.deleting || !e.isAbandonedLocked(at) || at != onHost && d.now().Sub(d.started) < joinTime {
 				continue
 			}
-			if d.now().Sub(e.rec.Created) >= joinTime {
+			if d.now().Sub(e.created) >= joinTime {
 				list = append(list, wanted{n: n, e: e})
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/report"
@@ -164,7 +165,7 @@ func (i *IPAM) idleLeasesStatus() (list []report.IdleLease) {
 		if l.holdsAddress() {
 			list = append(list, report.IdleLease{
 				Name: l.name(), Address: l.Address, Link: l.from.DHCP(), Pool: l.from.Prefix.String(),
-				Expires: l.Lease.Granted.Add(l.Lease.Valid).UTC(),
+				Expires: clock.Date(l.Lease.Granted.Add(l.Lease.Valid), i.now()),
 			})
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/leases"
@@ -27,7 +28,7 @@ func (i *IPAM) useIdle(ctx context.Context, q *leaseRequest, a netip.Addr) (neti
 		return netip.Addr{}, nil
 	}
 	p.mu.Lock()
-	idle, ends := q.held.Record, q.held.Expires()
+	idle, ends := q.held.Record, clock.Date(q.held.Expires(), i.now())
 	p.mu.Unlock()
 	if idle.Key != q.record.Key { // the lease of another client without a name
 		i.setClient(ctx, q, idle.Key)

@@ -9,6 +9,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/ipam/claims"
 	"github.com/weftnet/weft/ipam/disk"
 	"github.com/weftnet/weft/ipam/networks"
@@ -140,7 +141,7 @@ func (i *IPAM) ensureLoadedOrDefer(ctx context.Context, k space.Pool, a netip.Ad
 // other goroutines yet.
 func (p *pool) adoptClaimsLocked(addrs map[netip.Addr]claims.Held, since time.Time) {
 	for a, h := range p.claims.Adopt(addrs) {
-		p.Assign(a, h.Created)
+		p.Assign(a, clock.FromDate(h.Created, since))
 		p.Await(a, since, "") // the process may have died before the address got its endpoint
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/disk"
@@ -152,7 +153,7 @@ func (i *IPAM) loadAddress(p *pool, rec disk.SavedAddress) {
 		return
 	}
 	if rec.Kind != book.Gateway {
-		p.Assign(a, rec.Created)
+		p.Assign(a, clock.FromDate(rec.Created, i.started))
 		p.Await(a, i.started, "") // the process may have died before the address got its endpoint
 	}
 	name := book.Unqualified(rec.Name)

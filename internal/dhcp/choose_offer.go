@@ -57,7 +57,7 @@ func (x *exchange) anyOffer(want netip.Addr) func(serverReply) (bool, error) {
 // and takes the one with the highest preference (RFC 8415, 18.2.1). Later requests on the link stop waiting as soon as
 // the same server replies, so only the first container is delayed.
 func (x *exchange) best(want netip.Addr) (Lease, error) {
-	suits, sentAt := x.anyOffer(want), clock.Now().UTC()
+	suits, sentAt := x.anyOffer(want), clock.Now()
 	var best serverReply
 	l, err := x.roundTrip(discover, Lease{Address: hostPrefix(want)}, func(a serverReply) (bool, error) {
 		done, err := suits(a)

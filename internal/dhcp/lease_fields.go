@@ -28,8 +28,11 @@ type Lease struct {
 	MoreRoutes int `json:",omitempty"`
 
 	// Granted is when the request was first sent. The lease times start then (RFC 2131, 4.4.1),
-	// so the lease never ends earlier on the server than here.
+	// so the lease never ends earlier on the server than here. It has a monotonic reading; see package clock.
 	Granted time.Time
+	// StoredDate is the date of Granted in the record that the lease was read from, or zero if it was granted to this
+	// process.
+	StoredDate time.Time `json:"-"`
 	// After Renew (T1), the lease should be extended; after Rebind (T2), by any server; after
 	// Valid, it has ended. An infinite lease has 2^32-1 seconds.
 	Renew, Rebind, Valid time.Duration

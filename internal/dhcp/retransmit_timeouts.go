@@ -90,7 +90,7 @@ func (x *exchange) close() {
 // runs out. accept reports whether a reply is final. If it is not, but accept returned an error, that error is the
 // result unless a better reply arrives before the next attempt.
 func (x *exchange) roundTrip(k kind, about Lease, accept func(serverReply) (bool, error)) (Lease, error) {
-	first := clock.Now().UTC() // the lease time starts at the first attempt, because a reply may belong to any of them
+	first := clock.Now() // the lease time starts at the first attempt, because a reply may belong to any of them
 	began := time.Now()
 	for x.attempt = 0; ; x.attempt++ {
 		wait := x.waits[min(x.attempt, len(x.waits)-1)]

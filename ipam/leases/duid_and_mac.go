@@ -58,9 +58,12 @@ type Host struct {
 	log      logrus.FieldLogger
 	now      func() time.Time
 	books    func() []*Book
-	hasDUID  bool // whether the field duid holds the DUID that is stored on disk
-	last     snapshot
+	hasDUID  bool                        // whether the field duid holds the DUID that is stored on disk
 	grantees *recordtable.Table[grantee] // by address
+
+	carrierChanges map[string]uint32 // by link, at the last [Host.CheckResume]
+	dateChecked    time.Time         // the time of the last [Host.FollowDate]
+	suspend        suspendCounter
 
 	// DeriveDUID returns the DUID for a host without one. If it is nil or returns nil, the DUID is random.
 	DeriveDUID func() []byte

@@ -210,6 +210,7 @@ func (h *Host) Load(ctx context.Context) (map[string][]*Lease, error) {
 	if err != nil {
 		return nil, err
 	}
+	h.dateChecked = h.now()
 	all := map[string][]*Lease{}
 	for _, r := range list {
 		l := &Lease{Loaded: true, acknowledged: true, unconfirmed: h.Rebooted}
@@ -233,10 +234,9 @@ func (h *Host) Load(ctx context.Context) (map[string][]*Lease, error) {
 // resume converts a lease to the clock of this process. If the lease seems to be granted in the future, as on a board
 // without a battery before it has synchronized its clock, it is due at once.
 func (l *Lease) resume(now time.Time) {
-	age := now.Sub(l.Lease.Granted)
-	l.Lease.Granted = now.UTC().Add(-max(age, 0))
+	l.Record = l.fromDate(now)
 	l.Next = dueAt(l.Lease)
-	if age < 0 {
+	if l.Lease.StoredDate.After(now) {
 		l.Next = now
 	}
 }
@@ -252,7 +252,7 @@ func (b *Book) Put(ctx context.Context, l *Lease) error {
 func (b *Book) writeLocked(ctx context.Context, l *Lease) error {
 	b.Lock()
 	key := b.key + l.Lease.Address.Addr().String()
-	v, err := json.Marshal(l.Record)
+	v, err := json.Marshal(l.withDate(b.host.now()))
 	b.Unlock()
 	if err != nil {
 		return err

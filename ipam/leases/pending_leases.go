@@ -19,7 +19,7 @@ func (l *Lease) Pending() bool {
 // AddPending adds a pending lease. cause is why the client did not get the address.
 func (b *Book) AddPending(key string, a netip.Addr, cause error) *Lease {
 	now := b.host.now()
-	empty := dhcp.Lease{Address: netip.PrefixFrom(a, b.subnet.Bits()), Granted: now.UTC()}
+	empty := dhcp.Lease{Address: netip.PrefixFrom(a, b.subnet.Bits()), Granted: now}
 	l := &Lease{
 		Record: Record{Version: store.RecordVersion, Key: key, Lease: empty},
 		Next:   now.Add(extendPause), Explicit: true, cause: cause, acknowledged: true,

@@ -77,7 +77,7 @@ func (b *Book) renameLocked(from, to string, write func([]store.Record) error) e
 	}
 	var records []store.Record
 	for _, r := range renamed {
-		value, err := json.Marshal(r)
+		value, err := json.Marshal(r.withDate(b.host.now()))
 		if err != nil {
 			return err
 		}

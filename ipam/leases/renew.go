@@ -35,8 +35,8 @@ func dueAt(l dhcp.Lease) time.Time {
 // Wake signals that the time of the next extension may have changed.
 func (h *Host) Wake() { supervise.Wake(h.due) }
 
-// resumeCheckInterval is the time between checks whether the machine was suspended or a link's carrier is back. Timers
-// stand still while the machine is suspended.
+// resumeCheckInterval is the time between checks whether the machine was suspended, the date was set, or a link's
+// carrier is back. Timers stand still while the machine is suspended.
 const resumeCheckInterval = 10 * time.Second
 
 // Run extends leases, each when it is due, until ctx ends.
@@ -45,15 +45,16 @@ func (h *Host) Run(ctx context.Context) error {
 	defer running.Wait()
 	h.CheckResume()
 	for {
-		var due <-chan time.Time
+		h.FollowDate(ctx)
+		wait := resumeCheckInterval
 		if at, ok := h.Next(); ok {
-			due = clock.After(min(at.Sub(clock.Now()), resumeCheckInterval))
+			wait = min(wait, at.Sub(clock.Now()))
 		}
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-h.due:
-		case <-due:
+		case <-clock.After(wait):
 			h.CheckResume()
 			h.ExtendDue(ctx, &running)
 		}
@@ -244,7 +245,7 @@ func (b *Book) applyRenewal(a netip.Addr, l *Lease, got dhcp.Lease, err error) (
 	}
 	old = *l
 	b.noteLocked(l, got, err)
-	return old, l.Expires(), true
+	return old, clock.Date(l.Expires(), b.host.now()), true
 }
 
 // record writes a lease to disk after the server has replied to a request to extend it. If that fails, the lease

@@ -72,12 +72,12 @@ func (b *Book) RetainFromShutdown(l *Lease) bool {
 	return true
 }
 
-// Retained returns the saved leases that are bound to a name, by client key.
+// Retained returns the saved leases that are bound to a name, by client key. They have dates, as for a record.
 func (b *Book) Retained() map[string]Record {
 	all := map[string]Record{}
 	for _, r := range b.saved {
 		if !r.releaseDue {
-			all[r.Key] = r.Record
+			all[r.Key] = r.withDate(b.host.now())
 		}
 	}
 	return all
@@ -100,7 +100,7 @@ func (b *Book) Inherit(r Record) {
 	a := r.Lease.Address.Addr()
 	_, saved := b.saved[a]
 	if b.subnet.Contains(a) && !saved && b.leases[a] == nil {
-		b.saved[a] = savedLease{Record: r}
+		b.saved[a] = savedLease{Record: r.fromDate(b.host.now())}
 	}
 }
 
@@ -214,7 +214,7 @@ func (b *Book) sendDueReleases(ctx context.Context, s dhcp.Identity, want netip.
 func (b *Book) Assume(key string, a netip.Addr, silence error) *Lease {
 	const valid = leaseFraction * extendPause // the shortest time with which requests are extendPause apart
 	now := b.host.now()
-	expired := dhcp.Lease{Address: netip.PrefixFrom(a, b.subnet.Bits()), Granted: now.UTC().Add(-valid), Valid: valid}
+	expired := dhcp.Lease{Address: netip.PrefixFrom(a, b.subnet.Bits()), Granted: now.Add(-valid), Valid: valid}
 	l := &Lease{
 		Record: Record{Version: store.RecordVersion, Key: key, Lease: expired},
 		Next:   now.Add(confirmPause), Trouble: "reserved, but not leased yet: " + silence.Error(),

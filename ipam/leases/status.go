@@ -75,9 +75,10 @@ func (b *Book) Status() *Status {
 	}
 	s := &Status{Link: b.link, Counts: b.Counts, Leases: []LeaseStatus{}}
 	for _, l := range b.leases {
+		dated := l.withDate(b.host.now())
 		s.Leases = append(s.Leases, LeaseStatus{
 			Address: l.Lease.Address.Addr(), Name: NameOf(l.Key), MAC: net.HardwareAddr(l.Station.MAC[:]).String(),
-			Lease: l.Lease, Expires: l.Expires().UTC(), Trouble: l.Trouble, ClientIDText: clientIDText(l.Station.ClientID),
+			Lease: dated.Lease, Expires: dated.expires(), Trouble: l.Trouble, ClientIDText: clientIDText(l.Station.ClientID),
 			Refused: l.Refused(), Explicit: l.Explicit,
 		})
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/generatedname"
 	"github.com/weftnet/weft/internal/swarm"
 )
@@ -187,8 +188,12 @@ func (t *Table) Remove(ctx context.Context, all Networks, id string, running []s
 	if n.PolicySet == 0 || closesNothing || e.Removed != nil {
 		return t.pruneLocked(ctx, others)
 	}
+	var earlier []time.Time
+	for _, key := range t.removedLocked() {
+		earlier = append(earlier, t.entries[key].Removed.Time)
+	}
 	e.Removed = &removal{
-		Time: now.UTC(), Policy: p.String(), PolicySet: n.PolicySet,
+		Time: clock.NotBefore(now, earlier...), Policy: p.String(), PolicySet: n.PolicySet,
 		Mode: n.Mode, Scope: n.Scope, VNI: n.Options.VNI,
 	}
 	if !n.OtherIPAM || e.SubnetsChosen {

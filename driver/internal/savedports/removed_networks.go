@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -25,13 +26,18 @@ const (
 // may be repeated. others has the networks that stay.
 func (t *Table) RemoveNetwork(ctx context.Context, n Network, others Networks, keep time.Duration) error {
 	now := t.now().UTC()
+	earlier := []time.Time{t.LastRemoval(), n.Created}
+	for _, other := range others {
+		earlier = append(earlier, other.Created)
+	}
+	removed := clock.NotBefore(now, earlier...)
 	k := record.KeptPorts{
 		Version: store.RecordVersion, Subnets: n.pools(), Parent: n.Scope, Exposure: n.Options.Exposure(),
-		Policy: policyByCommand(n), Removed: now, Expires: now.Add(keep),
+		Policy: policyByCommand(n), Removed: removed, Expires: now.Add(keep),
 	}
 	return t.update(ctx, func(s *state) {
 		for _, g := range s.allGrants() {
-			s.markRemoved(g, n, now)
+			s.markRemoved(g, n, removed)
 		}
 		if len(k.Subnets) > 0 {
 			s.savePolicy(n, k)
@@ -45,6 +51,23 @@ func (t *Table) RemoveNetwork(ctx context.Context, n Network, others Networks, k
 		s.pruneRemoved(now)
 		s.pruneNetworkNames(others)
 	})
+}
+
+// LastRemoval returns the latest date at which a record says that a network was removed, or the zero Time.
+func (t *Table) LastRemoval() time.Time {
+	s := t.state.Load()
+	dates := []time.Time{{}}
+	for _, k := range s.removed {
+		dates = append(dates, k.Removed)
+	}
+	for _, g := range s.allGrants() {
+		for _, o := range g.Origins {
+			if o.Removed != nil {
+				dates = append(dates, o.Removed.Time)
+			}
+		}
+	}
+	return slices.MaxFunc(dates, time.Time.Compare)
 }
 
 // removedKey returns the store key of a removed network's ports for a container name. The key includes the network's

@@ -1,0 +1,125 @@
+package leases
+
+import (
+	"context"
+	"encoding/json"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/weftnet/weft/internal/clock"
+	"github.com/weftnet/weft/internal/store"
+)
+
+// A server counts the time that passes, whatever this host's date says. So in memory, a lease ages by the monotonic
+// clock, and by the time for which the machine was suspended. Only its record has a date.
+
+// withDate returns a lease as it is stored and shown.
+func (r Record) withDate(now time.Time) Record {
+	r.Lease.Granted = clock.Date(r.Lease.Granted, now)
+	return r
+}
+
+// fromDate undoes [Record.withDate].
+func (r Record) fromDate(now time.Time) Record {
+	r.Lease.StoredDate = r.Lease.Granted
+	r.Lease.Granted = clock.FromDate(r.Lease.Granted, now)
+	return r
+}
+
+// suspendCounter knows how much of the machine's time in suspend the leases have aged by.
+type suspendCounter struct {
+	mu      sync.Mutex
+	begun   bool // a suspend before the first count is part of the stored dates
+	counted time.Duration
+}
+
+// countSuspend ages all leases by the time for which the machine was suspended since the last call.
+func (h *Host) countSuspend() {
+	h.suspend.mu.Lock()
+	defer h.suspend.mu.Unlock()
+	total := h.Asleep()
+	slept := total - h.suspend.counted
+	if h.suspend.begun && slept >= time.Second {
+		for _, b := range h.books() {
+			b.age(func(Record) time.Duration { return slept })
+		}
+	}
+	h.suspend.begun = true
+	h.suspend.counted = total
+}
+
+// age makes each lease of a pool, in use or saved, older by the time that a function returns for it.
+func (b *Book) age(by func(Record) time.Duration) {
+	b.Lock()
+	defer b.Unlock()
+	for _, l := range b.leases {
+		d := by(l.Record)
+		l.Lease.Granted = l.Lease.Granted.Add(-d)
+		l.Next = l.Next.Add(-d)
+	}
+	for a, r := range b.saved {
+		r.Lease.Granted = r.Lease.Granted.Add(-by(r.Record))
+		b.saved[a] = r
+	}
+}
+
+// FollowDate corrects the records of all leases if the date was set since the last call, because the next process has
+// only their dates. A lease from an earlier process may turn out to be older than it seemed: a board without a battery
+// boots with the date of its shutdown. Only one call may run at a time.
+func (h *Host) FollowDate(ctx context.Context) {
+	before, now := h.dateChecked, h.now()
+	h.dateChecked = now
+	if clock.Step(before, now) == 0 {
+		return
+	}
+	h.countSuspend() // A suspend advances the date too.
+	for _, b := range h.books() {
+		b.age(func(r Record) time.Duration { return r.hiddenAge(now) })
+		if err := b.rewriteRecords(ctx); err != nil {
+			h.log.WithField("pool", b.subnet.String()).WithError(err).Debug("recording the leases with the new date failed")
+		}
+	}
+}
+
+// hiddenAge returns how much older a lease is by its stored date than by the monotonic clock.
+func (r Record) hiddenAge(now time.Time) time.Duration {
+	if r.Lease.StoredDate.IsZero() {
+		return 0
+	}
+	return max(now.Sub(r.Lease.StoredDate)-now.Sub(r.Lease.Granted), 0)
+}
+
+// rewriteRecords writes the existing records of a pool again. It holds the pool's lock, so that it restores none that a
+// release deletes.
+func (b *Book) rewriteRecords(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTime)
+	defer cancel()
+	b.records.Lock()
+	defer b.records.Unlock()
+	b.Lock()
+	defer b.Unlock()
+	stored, err := b.host.disk.List(ctx, b.key)
+	if err != nil {
+		return err
+	}
+	var batch store.Batch
+	for _, old := range stored {
+		a, _ := netip.ParseAddr(strings.TrimPrefix(old.Key, b.key)) // The zero Addr has no lease.
+		r, ok := b.Last(a)
+		if !ok || !b.Settled(a) {
+			continue
+		}
+		value, err := json.Marshal(r.withDate(b.host.now()))
+		if err != nil {
+			return err
+		}
+		batch.Set = append(batch.Set, store.Record{Key: old.Key, Value: value})
+	}
+	if len(batch.Set) == 0 {
+		return nil
+	}
+	_, err = b.host.disk.Write(ctx, batch)
+	return err
+}
