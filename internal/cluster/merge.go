@@ -53,13 +53,19 @@ func (t *Table) Merge(k Report) (fresh bool, err error) { return t.merge(k, fals
 
 // Restore merges a report that this host saved. It validates it like any other, because an older release may have
 // accepted more. A host that was unreachable when the report was saved counts as unreachable ever since. For any other
-// host, the time is unknown.
+// host, the time is unknown. If the date was set back since, the advertisement counts as the oldest possible one, so
+// that traffic to its containers goes on.
 func (t *Table) Restore(k Report) error {
 	switch {
 	case k.Unreachable == 0:
 		k.Guessed = true
 	case !k.Saved.IsZero():
 		k.Unreachable += max(t.Now().Sub(k.Saved), 0)
+	}
+	until := Latest(t.Now())
+	k.Advertisement = clampTimestamps(k.Advertisement, until)
+	if k.Advertisement.Version > until {
+		k.Advertisement.Version = 1
 	}
 	_, err := t.merge(k, !k.Unheard)
 	return err

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/json"
+	"net/netip"
 	"testing"
 	"time"
 )
@@ -104,5 +105,28 @@ func TestRestartGivesReachableHostFullGraceTime(t *testing.T) {
 	c.pass(1)
 	if one.Expire() == nil {
 		t.Fatal("not removed after the grace time")
+	}
+}
+
+func TestRestoreKeepsForwardingAfterDateIsSetBack(t *testing.T) {
+	c := newClock()
+	other := tableAt(id(1), c)
+	other.Set(advertise(1, 1, Endpoint{MAC: mac(1), Addrs: []netip.Addr{addr(1)}, Timestamp: other.Timestamp()}))
+	saved := Report{Advertisement: other.Own()[0], Saved: c.now()}
+	c.pass(-2 * maxClockSkew)
+	table := tableAt(id(0), c)
+	table.Set(advertise(0, 1))
+	if err := table.Restore(saved); err != nil {
+		t.Fatal(err)
+	}
+	if got := table.View(1).Forwards[mac(1)]; got != vtep(1) {
+		t.Errorf("the other host's container is behind %v, want %v", got, vtep(1))
+	}
+	if got := table.Timestamp(); got > Latest(c.now()) {
+		t.Errorf("the saved advertisement has raised this host's timestamps to %d", got)
+	}
+	other.Expire()
+	if fresh, err := table.Merge(Report{Advertisement: other.Own()[0]}); !fresh || err != nil {
+		t.Errorf("the other host's next advertisement: accepted %v, %v", fresh, err)
 	}
 }

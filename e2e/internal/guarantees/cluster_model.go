@@ -109,6 +109,9 @@ type clusterModel struct {
 	networks      map[place]bool
 	containers    map[string]*clusterContainer
 	off, cableOut map[string]bool // by host
+
+	// Together, these could put the hosts more than an hour apart.
+	dateHasStrayed, dateWentBackAnHour bool
 }
 
 func newClusterModel() *clusterModel {
@@ -155,6 +158,10 @@ func (m *clusterModel) possible(e Event) bool {
 		return exists && c.host != e.Host && m.networks[place{c.network, e.Host}]
 	case cableOut, cableIn:
 		return m.cableOut[e.Host] == (e.Kind == cableIn)
+	case dateStrays:
+		return !m.dateWentBackAnHour
+	case dateBack:
+		return e.Option != anHour || !m.dateHasStrayed
 	default:
 		return e.Kind != boot
 	}
@@ -183,6 +190,10 @@ func (m *clusterModel) apply(e Event) {
 		m.off[e.Host] = e.Kind != boot
 	case cableOut, cableIn:
 		m.cableOut[e.Host] = e.Kind == cableOut
+	case dateStrays:
+		m.dateHasStrayed = true
+	case dateBack:
+		m.dateWentBackAnHour = m.dateWentBackAnHour || e.Option == anHour
 	default: // The other events leave everything as it was.
 	}
 }
