@@ -257,6 +257,8 @@ func (m *clusterModel) path(from, to string) verdict {
 	switch {
 	case from == to:
 		return mayBeOpen
+	case sender.network == closedOverlay && receiver.network == sharedLAN: // With a policy, weft itself is the way out.
+		return mayBeOpen
 	case sender.network != receiver.network:
 		return mustBeClosed
 	case sender.network == closedOverlay && (from != "web" || to != "db"):
