@@ -88,10 +88,16 @@ func (c Comparison) Add(later Comparison) {
 	c.Weft.Add(later.Weft)
 }
 
-// isExempt reports whether a difference is one of the harmless ones for which weft migrate does not stop.
+// isExempt reports whether a difference is one of the harmless ones for which weft migrate does not stop. They are
+// in docs/moving.md.
 func isExempt(p path, docker, weft reply) bool {
-	// Docker drops the replies to a container's own connections if they have no NAT.
-	return docker == reply{} && weft.source == p.from && (p.from == server || p.from == sibling) && p.entrance == ownAddress && p.to != sibling
+	if docker != (reply{}) {
+		return false
+	}
+	fromNetwork, toNetwork := p.from == server || p.from == sibling, p.to == server || p.to == sibling
+	answeredWithoutNAT := fromNetwork && !toNetwork && p.entrance == ownAddress && weft.source == p.from
+	redirectedToHost := !fromNetwork && (p.entrance == ownAddress || p.entrance == unpublished) && weft.server == host
+	return answeredWithoutNAT || redirectedToHost
 }
 
 // differing returns the paths whose replies differ.

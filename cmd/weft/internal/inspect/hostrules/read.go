@@ -20,6 +20,8 @@ type Listings struct {
 	Routing  map[string]string // the output of ip rule show, by the flags -4 and -6
 	Routes   map[string]string // the output of ip route show table all, by the same flags
 	Links    []Link
+	// FiltersBridges says for iptables and ip6tables whether br_netfilter shows them the packets within a bridge.
+	FiltersBridges map[string]bool
 }
 
 // IptablesListing is the output of iptables-save, for one IP family and one variant.
@@ -67,7 +69,10 @@ func (rs *Rules) readRoutingRules(ctx context.Context) {
 // readIptables adds the rules of iptables, and returns the output of iptables-save.
 func (rs *Rules) readIptables(ctx context.Context) string {
 	var saved strings.Builder
+	rs.FiltersBridges = map[string]bool{}
 	for _, family := range []string{"iptables", "ip6tables"} {
+		setting, _ := os.ReadFile("/proc/sys/net/bridge/bridge-nf-call-" + family) // The file comes with the module.
+		rs.FiltersBridges[family] = string(setting) == "1\n"
 		for _, listing := range rs.listIptables(ctx, family) {
 			listing.Text = onOneLine(iptablesText, listing.Text)
 			rs.Iptables = append(rs.Iptables, listing)

@@ -13,6 +13,7 @@ type cause int
 const (
 	comparesMark       cause = iota // Its result changes with weft's bit.
 	clearsMark                      // It takes weft's bit out of the mark.
+	marksAfterNAT                   // It sets a mark in a chain for NAT, which weft's own NAT makes its packets skip.
 	inDockersChain                  // weft's packets skip its chain, or do not depend on it.
 	lateForNAT                      // weft's NAT comes first.
 	exemptsFromDNAT                 // It keeps Docker from translating a published port.
@@ -51,7 +52,7 @@ type suspect struct {
 // of the administrator's can cause a true difference.
 func (c *comparison) judge(s sample, t traces) {
 	for a := range aspects {
-		if !a.differs(t.docker.outcome, t.weft.outcome) || isHarmless(t) {
+		if !a.differs(t.docker.outcome, t.weft.outcome) || isHarmless(s, t) {
 			continue
 		}
 		x := finding{suspect: c.blame(s, a), sample: s, aspect: a, docker: t.docker.outcome, weft: t.weft.outcome, peers: c.peersOf(s)}
@@ -158,6 +159,8 @@ func (c *comparison) causeWithDocker(v *visit, withWeft map[meeting]bool, t trac
 		return otherCause, !matchesWithWeft
 	case t.weft.endsBefore(v):
 		return why, false
+	case v.base.nat && len(r.marks) > 0 && r.verdict == goOn:
+		return marksAfterNAT, true
 	case v.base.nat:
 		return lateForNAT, true
 	case r.chain.isDockers():

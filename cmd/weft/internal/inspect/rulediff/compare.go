@@ -174,6 +174,9 @@ func (t trace) meetings() map[meeting]bool {
 
 // noteDockersPath keeps what the remedies have to preserve.
 func (c *comparison) noteDockersPath(s sample, t trace) {
+	if s.inside != "" {
+		return
+	}
 	if t.passage == (passage{}) && s.outgoing {
 		c.sources[t.source] = true
 	}

@@ -58,6 +58,9 @@ func (c *comparison) clientLink(s sample) string {
 
 // connect follows the first request and, if the host forwards that, the packets after it.
 func (c *comparison) connect(s sample, w *walk, p *packet) passage {
+	if s.inside != "" {
+		return w.connectInside(s, p)
+	}
 	blocked := passage{blocked: true}
 	near, far := s.link, w.bridge
 	if s.outgoing {

@@ -2,7 +2,6 @@ package rulediff
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -31,6 +30,7 @@ type Difference struct {
 var reasons = map[cause]string{
 	comparesMark:       fmt.Sprintf("compares the whole mark, in which weft sets the bit %#x", datapath.AcceptMark),
 	clearsMark:         fmt.Sprintf("clears the bit %#x of the mark, which weft's packets need in FORWARD", datapath.AcceptMark),
+	marksAfterNAT:      "sets a mark in a chain for NAT, which packets skip after weft's own NAT",
 	inDockersChain:     "is in a chain of Docker's, which does not decide about weft's packets",
 	lateForNAT:         "comes after weft's own NAT",
 	exemptsFromDNAT:    "stops only Docker's NAT, and not weft's",
@@ -107,6 +107,8 @@ const strangers = "strangers"
 func (c *comparison) peersOf(s sample) string {
 	_, isOnBridge := linkNamed(c.otherBridges, s.link)
 	switch {
+	case s.inside != "":
+		return string(s.inside)
 	case isOnBridge:
 		return "those on the bridge " + s.link
 	case s.peer() != distantPeers[c.family]:
@@ -144,17 +146,4 @@ func (c *comparison) describe(x finding, exactSource string) Difference {
 	default:
 	}
 	return d
-}
-
-// isHarmless is the list of the differences between the drivers that do not count. docs/parity.md has them all.
-// Two more never show: see [walk.isIgnored] and [comparison.mayLeadToPeer].
-func isHarmless(t traces) bool {
-	return slices.ContainsFunc(t.docker.visits, func(v visit) bool {
-		if v.rule == nil || v.rule.owner != docker || !v.base.nat {
-			return false
-		}
-		leavesBridgeToProxy := v.rule.verdict == back && v.rule.chain.name == "DOCKER" // as older engines do
-		publishesOnOtherNetwork := v.rule == t.docker.diverted
-		return leavesBridgeToProxy || publishesOnOtherNetwork
-	})
 }

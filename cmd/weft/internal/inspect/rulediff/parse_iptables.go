@@ -178,7 +178,7 @@ func (f *Firewall) iptablesCondition(fam family, module string, o iptrule.Option
 	switch o.Flag {
 	case "--mark":
 		return markCondition(markModules[module], o.Negated, o.Value())
-	case "--physdev-is-bridged": // The host routes all samples, so the condition has no value that holds.
+	case "--physdev-is-bridged": // Such rules are for the bridges of guests, so the condition has no value that holds.
 		return condition{field: inLink, negated: o.Negated}, true
 	case "--match-set":
 		return f.ipsetCondition(o)

@@ -17,6 +17,8 @@ func (c *comparison) remedy(x finding) (advice, command string) {
 	switch x.cause {
 	case comparesMark, clearsMark:
 		return maskedReplacement(x.rule)
+	case marksAfterNAT:
+		return "set the mark in the table mangle instead", ""
 	case inDockersChain:
 		return c.copyFromDockersChain(x)
 	case lateForNAT:

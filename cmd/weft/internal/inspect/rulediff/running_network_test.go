@@ -67,6 +67,7 @@ func (h host) withShop() *Firewall {
 	listings.Iptables[0].Text = strings.ReplaceAll(listings.Iptables[0].Text, "$BR", shopBridge)
 	listings.Iptables = append(listings.Iptables, hostrules.IptablesListing{Program: "iptables-legacy", Legacy: true, Text: h["legacy"]})
 	listings.Routing, listings.Routes = map[string]string{"-4": h["rules"]}, map[string]string{"-4": mainRoutes + h["routes"]}
+	listings.FiltersBridges = map[string]bool{"iptables": h["br_netfilter"] != ""}
 	return Parse(listings)
 }
 
@@ -113,6 +114,19 @@ func TestChangedPathOfRunningNetworkIsFound(t *testing.T) {
 		"only Docker's bridges admitted": {
 			host{"nft": forwardChain("ct state established accept", "ct status dnat accept", `iifname "br-*" accept`, "drop")},
 			[]string{"the containers of shop would lose access to the outside", `nft 'add rule inet mine guard position 7 iifname "wfb*" accept'`},
+		},
+		"the host's own packets in a tunnel": {
+			host{"rules": "100:\tfrom all iif lo lookup 7\n", "routes": "default dev wg0 table 7\n"},
+			[]string{"opens=true", "the containers of shop would reach the host"},
+		},
+		"weft's bridges closed in OUTPUT": {host{"first": ":OUTPUT ACCEPT [0:0]\n-A OUTPUT -o wfb+ -j DROP"}, []string{"the containers of shop would lose access to the host"}},
+		"siblings kept apart in the chain DOCKER": {
+			host{"br_netfilter": "on", "first": "-A DOCKER -s 172.30.1.3/32 -j DROP"},
+			[]string{"opens=true", "the containers of shop would reach each other"},
+		},
+		"a mark from the table nat, for the chain DOCKER": {
+			host{"nat": "-A PREROUTING" + setMark, "first": "-A DOCKER -m mark --mark 0x1 -j DROP\n-A DOCKER-USER -o wfb+ -m mark --mark 0x1/0xff -j DROP"},
+			[]string{"opens=true", "set the mark in the table mangle"},
 		},
 		"a VPN that admits exactly its mark": {
 			host{"mangle": "-A PREROUTING -i wt0" + setMark, "nft": forwardChain("meta mark 0x00000001 accept", "ct state established accept", `iifname "wt0" drop`)},
@@ -196,14 +210,18 @@ func kubernetes(services, pods int) host {
 
 func TestOrdinaryHostChangesNoPath(t *testing.T) {
 	for name, h := range map[string]host{
-		"no rule":                      {},
-		"DROP in INPUT":                {"first": "-A INPUT -j DROP"},
-		"Proxmox in iptables-legacy":   {"legacy": bridgedGuests},
-		"Tailscale without exit node":  {"rules": tailscaleRules, "routes": tailnetRoutes, "first": "-A FORWARD -s 100.64.0.2/32 -j ACCEPT"},
-		"a VPN for private addresses":  {"rules": wgQuick, "routes": "10.8.0.0/24 dev wg0 table 51820\n"},
-		"a table for a second address": {"rules": "100:\tfrom 10.99.0.77 lookup 7\n", "routes": "default via 10.99.0.253 dev eth0 table 7\n"},
-		"k3s with 1,000 rules of NAT":  kubernetes(200, 110),
-		"k3s with 4,000 rules of NAT":  kubernetes(800, 110),
+		"no rule":                          {},
+		"a port of any address redirected": {"nat": "-A PREROUTING -p tcp -m tcp --dport 443 -j REDIRECT --to-ports 8443"},
+		"br_netfilter":                     {"br_netfilter": "on"},
+		"siblings unseen by the firewall":  {"first": "-A DOCKER -s 172.30.1.0/24 -j DROP"},
+		"weft's bridges admitted to DNS":   {"first": "-A INPUT -i wfb+ -p udp -m udp --dport 53 -j ACCEPT\n-A INPUT -j DROP"},
+		"DROP in INPUT":                    {"first": "-A INPUT -j DROP"},
+		"Proxmox in iptables-legacy":       {"legacy": bridgedGuests},
+		"Tailscale without exit node":      {"rules": tailscaleRules, "routes": tailnetRoutes, "first": "-A FORWARD -s 100.64.0.2/32 -j ACCEPT"},
+		"a VPN for private addresses":      {"rules": wgQuick, "routes": "10.8.0.0/24 dev wg0 table 51820\n"},
+		"a table for a second address":     {"rules": "100:\tfrom 10.99.0.77 lookup 7\n", "routes": "default via 10.99.0.253 dev eth0 table 7\n"},
+		"k3s with 1,000 rules of NAT":      kubernetes(200, 110),
+		"k3s with 4,000 rules of NAT":      kubernetes(800, 110),
 	} {
 		t.Run(name, func(t *testing.T) {
 			for driver, n := range map[string]Network{"Docker": runningShop(), "weft": shop()} {

@@ -26,11 +26,12 @@ var (
 	assumedAddresses = map[family]netip.Prefix{ipv4: netip.MustParsePrefix("192.0.2.1/32"), ipv6: netip.MustParsePrefix("2001:db8:fffe::1/128")}
 )
 
-// sample is a connection between a container and a peer outside its network.
+// sample is a connection between a container and a peer outside its network, or an insider.
 type sample struct {
 	origin         int // the number of the first sample, from which it is derived
 	outgoing       bool
-	link           string // the host's interface towards the peer
+	inside         insider // the server of an outgoing sample that has no peer
+	link           string  // the host's interface towards the peer
 	protocol       string
 	client, target netip.AddrPort
 	server         netip.AddrPort // the container's end, if target is a published port
@@ -42,6 +43,9 @@ type sample struct {
 }
 
 func (s sample) peer() netip.Addr {
+	if s.inside != "" {
+		return netip.Addr{}
+	}
 	if s.outgoing {
 		return s.target.Addr()
 	}
@@ -95,6 +99,7 @@ func (c *comparison) firstSamples() (list []sample) {
 		s.protocol, s.target, s.bound, s.direct = p.Protocol, p.Container, true, true
 		list = append(list, s)
 	}
+	list = append(list, c.insideSamples()...)
 	for i := range list {
 		list[i].origin = i
 	}

@@ -83,6 +83,9 @@ func (c *comparison) invertAddress(s sample, cond *condition, p *packet) (change
 		case s.outgoing && present == p.client.Addr():
 			changed, ok = s, c.network.contains(addr) && !isLocal
 			changed.client = netip.AddrPortFrom(addr, s.client.Port())
+		case s.inside == aSibling:
+			changed, ok = s, c.network.contains(addr) && !isLocal
+			changed.target = netip.AddrPortFrom(addr, s.target.Port())
 		case !s.outgoing && present == p.target.Addr():
 			changed, ok = s, isLocal && !s.bound
 			changed.target = netip.AddrPortFrom(addr, s.target.Port())

@@ -97,12 +97,13 @@ func weftsTable(fam family, n Network) string {
 		to+" ct status dnat "+allowClient)
 	lines = append(lines, direct...)
 	lines = append(lines, to+" drop", "}", "chain postrouting {", "type nat hook postrouting priority 99;")
+	leaving := fmt.Sprintf("%s oifname != %q", from, n.Weft.Name)
 	switch source := n.Weft.Options[sourceOption(fam)]; {
 	case !n.Weft.masquerades(fam):
 	case source != "":
-		lines = append(lines, from+" snat to "+source)
+		lines = append(lines, leaving+" snat to "+source)
 	default:
-		lines = append(lines, from+" masquerade")
+		lines = append(lines, leaving+" masquerade")
 	}
 	return strings.Join(append(lines, "}", "}"), "\n")
 }
