@@ -5,6 +5,7 @@ package adminrules
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -44,6 +45,11 @@ func (s Set) NamesContainer() bool {
 
 // ChangesDockersRules reports whether the set does more than add rules beside those of Docker.
 func (s Set) ChangesDockersRules() bool { return s.mentions(" -F", "_rules ") }
+
+// forwardChange matches the commands that change the chain FORWARD of the table filter, where the plugin has its rules.
+var forwardChange = regexp.MustCompile(`(IPTABLES|-t filter) (-[AIFP] FORWARD|-F$)|_rules filter .*[ "]FORWARD`)
+
+func (s Set) changesForward() bool { return slices.ContainsFunc(s.Commands, forwardChange.MatchString) }
 
 // ChangesRouting reports whether the set has routing rules.
 func (s Set) ChangesRouting() bool { return s.mentions("$IPROUTE") }

@@ -104,17 +104,11 @@ func (s *Site) startDockersNetwork(t *testing.T) {
 	s.baseline = s.saveIptables(t)
 }
 
-// Apply adds the rules of a set.
+// Apply adds the rules of a set, and lets the plugin follow them.
 func (s *Site) Apply(t *testing.T, set Set) {
 	t.Helper()
 	s.shell(t, set.family(), strings.Join(set.Commands, "\n"))
-	s.awaitPlugin(t, set)
-}
-
-// awaitPlugin lets the plugin follow a set that may change FORWARD or the routing rules.
-func (s *Site) awaitPlugin(t *testing.T, set Set) {
-	t.Helper()
-	if set.mentions(" FORWARD", " -F") || set.ChangesRouting() {
+	if set.changesForward() || set.ChangesRouting() {
 		s.Reconcile(t)
 	}
 }
@@ -156,10 +150,15 @@ func (s *Site) Reset(t *testing.T, set Set) {
 		commands = append(commands, "filter_bridges 0")
 	}
 	s.shell(t, set.family(), strings.Join(commands, "\n"))
-	if !s.isReplaced(t) {
-		s.awaitPlugin(t, set)
-		return
+	if s.isReplaced(t) {
+		s.renewDockersNetwork(t)
+	} else if set.ChangesRouting() {
+		s.Reconcile(t)
 	}
+}
+
+func (s *Site) renewDockersNetwork(t *testing.T) {
+	t.Helper()
 	s.Must(t, "rm", "-f", s.dockers.containerName(server), s.dockers.containerName(sibling))
 	s.Must(t, "network", "rm", DockersNetwork)
 	s.shell(t, 0, restoreCommands(s.withoutDockersNetwork))
