@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/store"
 )
@@ -24,11 +25,12 @@ func (e *Etcd) heard(id, name string, there bool) {
 
 // unreachable handles a record that says since when a host is unreachable; mu is held.
 func (e *Etcd) unreachable(id string, value []byte) {
-	t, err := time.Parse(time.RFC3339, string(value))
+	date, err := time.Parse(time.RFC3339, string(value))
 	if err != nil {
 		e.logRejected(fmt.Errorf("record %q: not a time: %w", unreachableKeys+id, err))
 		return
 	}
+	t := clock.FromDate(date, e.Table.Now())
 	if old, ok := e.since[id]; e.isAlive(id) || ok && old.Before(t) {
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -110,7 +111,7 @@ func (e *Etcd) pending() (puts []store.Record, deletes []string) {
 		// Wait a second before recording a host as unreachable: when a host starts, its advertisements may arrive
 		// before its liveness record.
 		if _, ok := e.stored[unreachableKeys+id]; !ok && e.advertises(id) && e.Table.Now().Sub(t) > time.Second {
-			want(unreachableKeys+id, []byte(t.UTC().Format(time.RFC3339)))
+			want(unreachableKeys+id, []byte(clock.Date(t, e.Table.Now()).Format(time.RFC3339)))
 		}
 	}
 	return puts, deletes
