@@ -34,6 +34,13 @@ func (l *dhcpHost) stepDate(step time.Duration) {
 	l.dhcp.FollowDate(l.tb.Context())
 }
 
+// suspend lets time pass that the monotonic clock misses. The renewal loop does not notice it yet.
+func (l *dhcpHost) suspend(d time.Duration) {
+	total := l.dhcp.Asleep() + d
+	l.dhcp.Asleep = func() time.Duration { return total }
+	l.clock = clock.ShiftDate(l.clock, d)
+}
+
 // leaveIdleLease runs a container long enough for its lease to stay.
 func (l *dhcpHost) leaveIdleLease() {
 	l.tb.Helper()
@@ -90,19 +97,34 @@ func TestIdleLeaseExpiresOnTimeDespiteStepsOfDate(t *testing.T) {
 
 func TestIdleLeaseExpiresDuringSuspend(t *testing.T) {
 	l := newMonotonicHost(t)
-	var slept time.Duration
-	l.dhcp.Asleep = func() time.Duration { return slept }
-	suspend := func(d time.Duration) {
-		slept += d
-		l.clock = clock.ShiftDate(l.clock, d)
-	}
 	l.leaveIdleLease()
-	suspend(40 * time.Minute)
+	l.suspend(40 * time.Minute)
 	l.dhcp.FollowDate(t.Context())
 	l.wantIdleLeases("after a short suspend", 1)
-	suspend(20 * time.Minute)
+	l.suspend(20 * time.Minute)
 	l.dhcp.Servers = &outage{modelServer: l.server, err: dhcp.ErrSilent}
 	l.startContainer("web", "", noServer) // The renewal loop has not noticed the suspend yet.
+}
+
+func TestIdleLeaseExpiresIfNetworkIsRemovedRightAfterSuspend(t *testing.T) {
+	l := newMonotonicHost(t)
+	l.leaveIdleLease()
+	l.suspend(40 * time.Minute)
+	l.do("unpool " + leasedPool)
+	l.wantIdleLeases("after the suspend", 1)
+	l.clock = l.clock.Add(20 * time.Minute)
+	l.wantIdleLeases("after the lease time", 0)
+}
+
+// The stored date of the lease already includes the suspend.
+func TestIdleLeaseOfRemovedNetworkAgesOnceBySuspend(t *testing.T) {
+	l := newMonotonicHost(t)
+	l.leaveIdleLease()
+	l.do("unpool " + leasedPool)
+	l.suspend(40 * time.Minute)
+	l.up("lan0")
+	l.dhcp.Servers = &outage{modelServer: l.server, err: dhcp.ErrSilent}
+	l.startContainer("web", "", firstLeased)
 }
 
 // A board without a battery boots with an earlier date, and gets the right one later.

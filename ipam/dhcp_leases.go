@@ -79,6 +79,7 @@ func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (ne
 		}
 		return s.pick(ctx, p, r)
 	}
+	s.dhcp.CountSuspend()
 	s.noteRenamedLinks(ctx, p)
 	if err := s.adoptPins(ctx, p, r.want); err != nil {
 		return netip.Addr{}, false, err
@@ -92,6 +93,7 @@ func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (ne
 // release it again.
 func (s dhcpServer) release(ctx context.Context, p *pool, a netip.Addr, extra store.Batch) error {
 	if !a.IsValid() {
+		s.dhcp.CountSuspend()
 		s.clients.Detach(ctx, p.Pool, p.savedLeases())
 	}
 	if err := s.local.release(ctx, p, a, extra); err != nil {

@@ -75,7 +75,8 @@
 //     servers. They are channels, because they are held while waiting for the backend, and other waiters must obey
 //     their contexts.
 //  2. The channels of a [divided.Ledger], with writing last, or those of a [stock.Stock]: joining, then callLock.
-//  3. epoch.mu, the mutex of a [dhcpclients.Table], or records of a [leases.Book].
+//  3. epoch.mu, the mutex of a [dhcpclients.Table], records of a [leases.Book], or the mutex of
+//     [leases.Host.CountSuspend].
 //  4. IPAM.mu, for the table of pools.
 //  5. pool.mu, for one pool with its configuration, allocator, claim cache and lease table. The packages below call it
 //     the pool's lock.
@@ -83,8 +84,9 @@
 //  7. The other mutexes, each for one table or list, such as cleanupQueue.mu. Where a table also has the mutex writing,
 //     that comes before its mu.
 //
-// IPAM.mu and pool.mu are not held during a write, except in [IPAM.Rename], nor during a call to the driver or the
-// kernel that may wait. Instead, an address is marked as busy while it is written: see pool.lockAddress.
+// IPAM.mu and pool.mu are not held during a write, except in [IPAM.Rename] and [leases.Host.FollowDate], nor during a
+// call to the driver or the kernel that may wait. Instead, an address is marked as busy while it is written: see
+// pool.lockAddress.
 //
 // Entry points: [New], [IPAM.Load], [IPAM.Loops], [IPAM.Register], [IPAM.Elected], [IPAM.Execute],
 // [IPAM.MACOf], [IPAM.Status].

@@ -35,8 +35,9 @@ type suspendCounter struct {
 	counted time.Duration
 }
 
-// countSuspend ages all leases by the time for which the machine was suspended since the last call.
-func (h *Host) countSuspend() {
+// CountSuspend ages all leases by the time for which the machine was suspended since the last call. Call it before
+// a lease enters or leaves the pools with a date, which already includes that time. It takes the locks of all pools.
+func (h *Host) CountSuspend() {
 	h.suspend.mu.Lock()
 	defer h.suspend.mu.Unlock()
 	total := h.Asleep()
@@ -74,7 +75,7 @@ func (h *Host) FollowDate(ctx context.Context) {
 	if clock.Step(before, now) == 0 {
 		return
 	}
-	h.countSuspend() // A suspend advances the date too.
+	h.CountSuspend() // A suspend advances the date too.
 	for _, b := range h.books() {
 		b.age(func(r Record) time.Duration { return r.hiddenAge(now) })
 		if err := b.rewriteRecords(ctx); err != nil {

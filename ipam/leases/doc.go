@@ -4,8 +4,8 @@
 //
 // It does not decide which client requests which address, and does not know who has it. A [Book] is the lease table of
 // one pool, and the [Pool] says which leases are in use. The pool's lock guards the table. It is not held during a
-// request to a server or while a lease is written.
+// request to a server or while a single lease is written.
 //
 // Entry points: [New], [Host.Book], [Book.Acquire], [Book.UseIdle], [Host.Next], [Host.ExtendDue],
-// [Host.CheckResume], [Host.FollowDate].
+// [Host.CheckResume], [Host.CountSuspend], [Host.FollowDate].
 package leases

@@ -28,7 +28,7 @@ const (
 // accepted. The timeout is shorter if the link's servers recently failed to reply.
 func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
 	h, six := b.host, b.subnet.Addr().Is6()
-	h.countSuspend() // The new lease must not age by it, and an idle one may be used if this request fails.
+	h.CountSuspend() // The new lease must not age by it, and an idle one may be used if this request fails.
 	short := s.Patience == 0 && h.unansweredLately(b.link, six)
 	if short {
 		s.Patience = shortTimeout

@@ -6,7 +6,7 @@ import "time"
 // regained its carrier: the link may be in another LAN now, or the server may have restarted with the switch. Only one
 // call may run at a time.
 func (h *Host) CheckResume() {
-	h.countSuspend()
+	h.CountSuspend()
 	before := h.carrierChanges
 	h.carrierChanges = make(map[string]uint32, len(before))
 	for _, b := range h.books() {
