@@ -70,6 +70,24 @@ func TestStoredJournalNamesRemovedMember(t *testing.T) {
 	}
 }
 
+// The file is from a move on Docker 29 under a rule for the address of web, beside a container on the host's network.
+// The move was killed before it removed the network. The file must never change.
+func TestStoredJournalKeepsAddressesPathsAndOtherContainers(t *testing.T) {
+	j, _, err := loadJournal("testdata/kept-addresses-journal.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := fmt.Sprint(j.Baseline.Networks["shared"].Kept); got != "map[db:[172.18.0.4] web:[172.18.0.3]]" {
+		t.Errorf("kept addresses: %s", got)
+	}
+	if len(j.Others) != 1 || j.Others[0].Name != "other" {
+		t.Errorf("other containers: %+v", j.Others)
+	}
+	if len(j.Probes) != 8 || j.Probes[4].Path.Sibling != "db" {
+		t.Errorf("probes: %+v", j.Probes)
+	}
+}
+
 func TestDamagedJournalIsNamed(t *testing.T) {
 	for _, text := range []string{"", "{", "null", `{"From":{"Name":"proxy"}}`} {
 		err := planWithJournal(t, []byte(text)).readJournal()
