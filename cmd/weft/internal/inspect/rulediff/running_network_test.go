@@ -210,18 +210,19 @@ func kubernetes(services, pods int) host {
 
 func TestOrdinaryHostChangesNoPath(t *testing.T) {
 	for name, h := range map[string]host{
-		"no rule":                          {},
-		"a port of any address redirected": {"nat": "-A PREROUTING -p tcp -m tcp --dport 443 -j REDIRECT --to-ports 8443"},
-		"br_netfilter":                     {"br_netfilter": "on"},
-		"siblings unseen by the firewall":  {"first": "-A DOCKER -s 172.30.1.0/24 -j DROP"},
-		"weft's bridges admitted to DNS":   {"first": "-A INPUT -i wfb+ -p udp -m udp --dport 53 -j ACCEPT\n-A INPUT -j DROP"},
-		"DROP in INPUT":                    {"first": "-A INPUT -j DROP"},
-		"Proxmox in iptables-legacy":       {"legacy": bridgedGuests},
-		"Tailscale without exit node":      {"rules": tailscaleRules, "routes": tailnetRoutes, "first": "-A FORWARD -s 100.64.0.2/32 -j ACCEPT"},
-		"a VPN for private addresses":      {"rules": wgQuick, "routes": "10.8.0.0/24 dev wg0 table 51820\n"},
-		"a table for a second address":     {"rules": "100:\tfrom 10.99.0.77 lookup 7\n", "routes": "default via 10.99.0.253 dev eth0 table 7\n"},
-		"k3s with 1,000 rules of NAT":      kubernetes(200, 110),
-		"k3s with 4,000 rules of NAT":      kubernetes(800, 110),
+		"no rule":                           {},
+		"a port of any address redirected":  {"nat": "-A PREROUTING -p tcp -m tcp --dport 443 -j REDIRECT --to-ports 8443"},
+		"a published port allowed in INPUT": {"first": onlyWebInInput},
+		"br_netfilter":                      {"br_netfilter": "on"},
+		"siblings unseen by the firewall":   {"first": "-A DOCKER -s 172.30.1.0/24 -j DROP"},
+		"weft's bridges admitted to DNS":    {"first": "-A INPUT -i wfb+ -p udp -m udp --dport 53 -j ACCEPT\n-A INPUT -j DROP"},
+		"DROP in INPUT":                     {"first": "-A INPUT -j DROP"},
+		"Proxmox in iptables-legacy":        {"legacy": bridgedGuests},
+		"Tailscale without exit node":       {"rules": tailscaleRules, "routes": tailnetRoutes, "first": "-A FORWARD -s 100.64.0.2/32 -j ACCEPT"},
+		"a VPN for private addresses":       {"rules": wgQuick, "routes": "10.8.0.0/24 dev wg0 table 51820\n"},
+		"a table for a second address":      {"rules": "100:\tfrom 10.99.0.77 lookup 7\n", "routes": "default via 10.99.0.253 dev eth0 table 7\n"},
+		"k3s with 1,000 rules of NAT":       kubernetes(200, 110),
+		"k3s with 4,000 rules of NAT":       kubernetes(800, 110),
 	} {
 		t.Run(name, func(t *testing.T) {
 			for driver, n := range map[string]Network{"Docker": runningShop(), "weft": shop()} {

@@ -214,7 +214,7 @@ func (c *comparison) invertPort(s sample, cond *condition, p *packet) (changed s
 		case ofClient:
 			s.client = netip.AddrPortFrom(s.client.Addr(), port)
 			return s, true
-		case s.outgoing || !s.server.IsValid() && !c.published[publishedPort{s.protocol, port}]:
+		case s.outgoing && s.inside != theHost || !s.server.IsValid() && !c.published[publishedPort{s.protocol, port}]:
 			s.target = netip.AddrPortFrom(s.target.Addr(), port)
 			return s, true
 		}
