@@ -51,7 +51,26 @@ func TestMigrateRefusesSecretThatSudoHasDropped(t *testing.T) {
 		if got := u.types("docker exec db busybox cat /run/secrets/password"); got != "made-up" {
 			u.t.Errorf("the secret is %q", got)
 		}
-	}}})
+	}}, {"included", movesSecretOfIncludedProject}})
+}
+
+func movesSecretOfIncludedProject(u advisee) {
+	harness.OnlyNightly(u.t, "a secret from the .env of an included project")
+	u.needsCompose2()
+	u.types("mkdir db && echo DB_PASSWORD=made-up >db/.env")
+	u.writeServices(u.t, "db/compose.yaml", `services: {db: {IMAGE, container_name: db, secrets: [password]}}
+secrets: {password: {environment: DB_PASSWORD}}
+`)
+	u.write(u.t, "compose.yaml", "include: [db/compose.yaml]\n")
+	if out, started := u.shell("compose up -d"); !started && harness.Suite.Version.Major < 29 {
+		u.t.Skipf("the Compose of this engine does not start such a project: %s", out)
+	}
+	u.types("mv db/.env away")
+	u.isRefusedBeforeStop("weft migrate", "not set: DB_PASSWORD")
+	u.types("mv away db/.env && weft migrate")
+	if got := u.types("docker exec db busybox cat /run/secrets/password"); got != "made-up" {
+		u.t.Errorf("the secret is %q", got)
+	}
 }
 
 func TestMigrateRefusesProjectThatWouldNotStartAgain(t *testing.T) {

@@ -57,7 +57,14 @@ func (o Options) fileVariables(dir string) map[string]string {
 // parseDotEnv returns the variables that a text sets. They may refer to the environment and to earlier ones. Compose
 // itself reports syntax errors and unset variables.
 func (o Options) parseDotEnv(text string, earlier map[string]string) map[string]string {
-	lookUp := func(key string) (string, bool) {
+	logrus.SetOutput(io.Discard) // The parser warns through the global logger, which weft does not use.
+	values, _ := dotenv.ParseWithLookup(strings.NewReader(text), o.lookUpWith(earlier))
+	return values
+}
+
+// lookUpWith returns a function that finds a variable in the environment, or else among the earlier ones.
+func (o Options) lookUpWith(earlier map[string]string) func(string) (string, bool) {
+	return func(key string) (string, bool) {
 		if key == "PWD" { // Compose gets it even if sudo has dropped it.
 			dir, err := os.Getwd()
 			return dir, err == nil
@@ -68,9 +75,6 @@ func (o Options) parseDotEnv(text string, earlier map[string]string) map[string]
 		value, found := earlier[key]
 		return value, found
 	}
-	logrus.SetOutput(io.Discard) // The parser warns through the global logger, which weft does not use.
-	values, _ := dotenv.ParseWithLookup(strings.NewReader(text), lookUp)
-	return values
 }
 
 // addedFiles returns the files that weft's line in the .env of a directory yields, if there is such a line.

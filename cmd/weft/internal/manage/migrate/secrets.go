@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"path"
 	"path/filepath"
 	"strconv"
@@ -32,7 +33,8 @@ func (r *fileReference) UnmarshalJSON(data []byte) error {
 // serviceFile is a secret or a config of a service.
 type serviceFile struct {
 	fileSource
-	name   string // such as "secret password"
+	kind   string // "secret" or "config"
+	name   string
 	target string // the path in the container
 }
 
@@ -43,7 +45,7 @@ func (c config) filesOf(s service) (files []serviceFile) {
 			if !path.IsAbs(target) {
 				target = path.Join(dir, target)
 			}
-			files = append(files, serviceFile{fileSource: sources[r.Source], name: kind + " " + r.Source, target: target})
+			files = append(files, serviceFile{fileSource: sources[r.Source], kind: kind, name: r.Source, target: target})
 		}
 	}
 	add("secret", "/run/secrets", s.Secrets, c.Secrets)
@@ -58,13 +60,14 @@ func (c config) filesOf(s service) (files []serviceFile) {
 func (p *Plan) checkCopiedFiles(c engine.Container) error {
 	var unset []string
 	for _, f := range p.config.filesOf(p.config.Services[c.Service]) {
-		value, isSet := p.composeVariable(f.Environment)
+		value, isSet := p.variableOf(f)
 		switch {
 		case f.Environment != "" && !isSet:
 			unset = append(unset, f.Environment)
 		case f.Environment != "" && hasOtherContent(c, f.target, value):
-			return fmt.Errorf("container %s has another %s than the variable %s gives now; if you changed it, first type: %s; otherwise, pass it on: %s",
-				c.Name, f.name, f.Environment, p.composeCommand("up", "-d", "--force-recreate", c.Service), p.options.commandWithVariables([]string{f.Environment}))
+			return fmt.Errorf("container %s has another %s %s than the variable %s gives now; if you changed it, first type: %s; otherwise, pass it on: %s",
+				c.Name, f.kind, f.name, f.Environment, p.composeCommand("up", "-d", "--force-recreate", c.Service),
+				p.options.commandWithVariables([]string{f.Environment}))
 		case f.Content != "" && hasOtherContent(c, f.target, f.Content):
 			unset = append(unset, p.config.unset...)
 		}
@@ -83,7 +86,7 @@ func (p *Plan) withOtherUnsetVariables(names []string) []string {
 	}
 	for _, c := range p.containers {
 		for _, f := range p.config.filesOf(p.config.Services[c.Service]) {
-			if _, isSet := p.composeVariable(f.Environment); f.Environment != "" && !isSet {
+			if _, isSet := p.variableOf(f); f.Environment != "" && !isSet {
 				unset[f.Environment] = true
 			}
 		}
@@ -91,19 +94,24 @@ func (p *Plan) withOtherUnsetVariables(names []string) []string {
 	return sortedKeys(unset)
 }
 
-// composeVariable looks a variable up as Compose does: in its environment, and then in the env files.
-func (p *Plan) composeVariable(name string) (value string, isSet bool) {
+// variableOf looks up the variable of a secret or a config as Compose does: in its environment, then in the env files,
+// and for a secret in those of the included project that defines it.
+func (p *Plan) variableOf(f serviceFile) (value string, isSet bool) {
+	if f.Environment == "" {
+		return "", false
+	}
 	for _, entry := range p.compose.program.Environ() {
-		if value, isSet := strings.CutPrefix(entry, name+"="); isSet {
+		if value, isSet := strings.CutPrefix(entry, f.Environment+"="); isSet {
 			return value, true
 		}
 	}
-	for _, dir := range []string{filepath.Dir(p.files.dotEnv), p.files.workingDir()} {
-		if value, isSet := p.options.fileVariables(dir)[name]; isSet {
-			return value, true
-		}
+	variables := p.options.fileVariables(p.files.workingDir())
+	maps.Copy(variables, p.options.fileVariables(filepath.Dir(p.files.dotEnv)))
+	if value, isSet := variables[f.Environment]; isSet || f.kind != "secret" {
+		return value, isSet
 	}
-	return "", false
+	value, isSet = p.options.secretsFromEnvFiles(p.files.base, p.files.workingDir(), variables)[f.name]
+	return value, isSet
 }
 
 // hasOtherContent reports whether a running container is known to have another text in a file. Only root can read it.
