@@ -142,15 +142,19 @@ func (sc Scope) withBothDrivers(name string, containers []engine.Container, befo
 		}
 	}
 	for _, c := range containers {
-		if e := c.Endpoint(name); dockers.hasRunning(e) {
+		if e := c.Endpoint(name); sc.hasReadRulesFor(dockers, e) {
 			n.Running = append(n.Running, e.IPv4, e.IPv6)
 		}
 	}
 	return n, true
 }
 
-// hasRunning reports whether an endpoint is in use on this network of Docker's, and not on a successor with its name.
-func (n Network) hasRunning(e engine.Endpoint) bool {
+// hasReadRulesFor reports whether Docker's rules for an endpoint are among those that were read, so that a missing one
+// is really gone. The endpoint must be in use on this network of Docker's, and not on a successor with its name.
+func (sc Scope) hasReadRulesFor(n Network, e engine.Endpoint) bool {
+	if sc.Rules.Unread != "" || sc.Engine.Rootless { // Rootless Docker has its rules in another network namespace.
+		return false
+	}
 	return n.BuiltIn() && e.ID != "" && e.Network == n.ID
 }
 
@@ -173,7 +177,7 @@ func (sc Scope) portsOf(s Service, name string, containers []engine.Container, n
 		e := c.Endpoint(name)
 		addrs := n.containerAddresses(slices.Concat([]string{e.IPv4.String(), e.IPv6.String()}, s.Attachments[name].Addresses))
 		for _, port := range c.declaredPorts() {
-			like := rulediff.Port{Name: s.Name, Open: n.hasRunning(e)}
+			like := rulediff.Port{Name: s.Name, Open: sc.hasReadRulesFor(n, e)}
 			list = append(list, port.expand(like, addrs, n)...)
 		}
 	}

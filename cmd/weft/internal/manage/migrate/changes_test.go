@@ -226,3 +226,26 @@ func TestOnlyMoveThatChangesNoPathNeedsNoConsent(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadFirewallIsNotSaidToLackDockersRules(t *testing.T) {
+	for name, c := range map[string]struct {
+		unread   string
+		rootless bool
+		want     []string
+	}{
+		"flushed":         {want: []string{"Docker's own rules for the network are missing"}},
+		"without root":    {unread: "that needs root", want: []string{"Unchecked:", "!Opens:", "!Closes:"}},
+		"rootless Docker": {rootless: true, want: []string{"!Unchecked:", "!Opens:", "!Closes:"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := livePlan(t, "services: {web: {}}", nil)
+			web := replicaAt(t, "web", 1, "172.18.0.3")
+			web.Endpoints[0].ID = "running"
+			web.Endpoints[0].Network = p.networks["shop_default"].ID
+			p.containers = []engine.Container{web}
+			p.rules.Unread = c.unread
+			p.options.Engine.Rootless = c.rootless
+			wantPlanned(t, p, c.want...)
+		})
+	}
+}
