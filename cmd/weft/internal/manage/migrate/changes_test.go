@@ -249,3 +249,17 @@ func TestUnreadFirewallIsNotSaidToLackDockersRules(t *testing.T) {
 		})
 	}
 }
+
+func TestTooManyRulesNeedConsent(t *testing.T) {
+	var saved strings.Builder
+	saved.WriteString("*filter\n:FORWARD DROP [0:0]\n:DOCKER - [0:0]\n:DOCKER-USER - [0:0]\n-A FORWARD -j DOCKER-USER\n")
+	for i := range 1500 {
+		fmt.Fprintf(&saved, "-A DOCKER-USER -s 11.0.%d.%d/32 -j CONNMARK --set-xmark %#x/0xffff\n", i/250, i%250+1, i+1)
+	}
+	p := livePlan(t, plainProject+onWeft, nil)
+	p.rules.Iptables = []hostrules.IptablesListing{{Program: "iptables", Text: saved.String()}}
+	wantPlanned(t, p, "Unchecked: ports of shop_default may open or close, because the firewall has too many rules", "!Opens", "!Closes")
+	if !p.NeedsConsent() {
+		t.Error("--yes would move")
+	}
+}
