@@ -64,14 +64,18 @@ func (sc Scope) networkChanges(before, after Networks) (list []Change) {
 		if old == now || old == "" || now == "" || usual {
 			continue
 		}
-		list = append(list, routeChange(s.Name, old, now, !before[old].reachesOutside() && after[now].reachesOutside()))
+		from, to := before[old], after[now]
+		opens := !from.reachesOutside() && to.reachesOutside()
+		losesOutside := from.reachesOutside() && !to.reachesOutside()
+		losesHostsAddress := from.Mode() == "bridge" && to.Mode() != "bridge"
+		list = append(list, routeChange(s.Name, old, now, effectOf(opens, losesOutside || losesHostsAddress)))
 	}
 	return list
 }
 
-func routeChange(service, old, now string, opens bool) Change {
+func routeChange(service, old, now string, effect Effect) Change {
 	text := fmt.Sprintf("the default route of %s leads through %s instead of %s", service, cmp.Or(now, "no network"), cmp.Or(old, "no network"))
-	return Change{"route " + service, text, effectOf(opens, now == "")}
+	return Change{"route " + service, text, effect}
 }
 
 // mtuChanges predicts the MTUs that differ. Without the option, Docker's bridge has 1500, and weft's follows the host.

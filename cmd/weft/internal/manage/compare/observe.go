@@ -117,7 +117,8 @@ func (s Service) observedChanges(old, now Observation) []Change {
 		// Docker's gateway bridge follows from the options, and a container's own tunnel may not be up yet.
 		explained := from == otherInterface || to == otherInterface && from != ""
 		if from != to && !explained {
-			list = append(list, routeChange(s.Name, from, to, from == "" && !s.ManagesRoutes && !s.Privileged))
+			opens := from == "" && !s.ManagesRoutes && !s.Privileged
+			list = append(list, routeChange(s.Name, from, to, effectOf(opens, to == "")))
 		}
 	}
 	return list

@@ -64,8 +64,8 @@ func settingChanges(name string, old, now Network) (list []Change) {
 	if old.EnableIPv6 != now.EnableIPv6 {
 		add(effectOf(now.EnableIPv6 && !now.Internal, old.EnableIPv6), "has enable_ipv6: %t", now.EnableIPv6)
 	}
-	if lost := old.egressSettings(); now.Egress() == "engine" && len(lost) > 0 {
-		add(effectOf(!old.reachesOutside(), false), "loses %s with egress=engine; --egress driver avoids that", strings.Join(lost, ", "))
+	if lost := old.egressSettings(); now.Egress() == "engine" && old.Egress() != "engine" && len(lost) > 0 {
+		add(effectOf(!old.reachesOutside(), old.EnableIPv6), "loses %s with egress=engine; --egress driver avoids that", strings.Join(lost, ", "))
 	}
 	return list
 }

@@ -263,3 +263,23 @@ func TestTooManyRulesNeedConsent(t *testing.T) {
 		t.Error("--yes would move")
 	}
 }
+
+func TestEngineEgressThatLosesAPathNeedsConsent(t *testing.T) {
+	const lan = "lan: {driver: macvlan, driver_opts: {parent: eth0}}"
+	for _, c := range []struct {
+		project string
+		options texts
+		want    string
+	}{
+		{"services: {web: {networks: {six: null}}}\nnetworks: {six: {enable_ipv6: true}}", nil, "Closes: shop_six loses IPv6 to the outside"},
+		{"services: {hub: {networks: {default: null, lan: null}}}\nnetworks: {" + lan + "}", nil, "Closes: the default route of hub leads through shop_lan"},
+		{plainProject, texts{plugin.OptionMTU: "1300"}, "Changes: shop_default loses mtu=1300"},
+	} {
+		p := livePlan(t, c.project, c.options)
+		p.options.Egress = "engine"
+		wantPlanned(t, p, c.want)
+		if p.NeedsConsent() != compare.Closes.Begins(c.want) {
+			t.Errorf("needs consent: %t, with %q", p.NeedsConsent(), p.notes)
+		}
+	}
+}
