@@ -109,7 +109,14 @@ func (r *Recovery) wasStoppedByMove(ctx context.Context, c engine.Container) boo
 		return false
 	}
 	killedWithOwner := slices.ContainsFunc(r.affected(), c.SharesProcessesOf)
-	return (killedWithOwner || hasFailed(c)) && !r.Docker.StoppedManually(ctx, c.ID)
+	if !killedWithOwner && !hasFailed(c) {
+		return false
+	}
+	stopped, known := r.Docker.StoppedManually(ctx, c.ID)
+	if !known { // Most servers exit with 0 at docker stop.
+		return c.State.ExitCode != 0
+	}
+	return !stopped
 }
 
 // isCutOff reports whether a running container is left in a namespace of an earlier run of its owner.
