@@ -38,7 +38,9 @@ func newRuledHost(t *testing.T, e *harness.Engine, flags string) ruledHost {
 		h.types("compose --profile once up -d first && compose up -d")
 	}
 	h.types("docker rm -f first")
-	t.Cleanup(func() { h.shell("iptables -F DOCKER-USER; nft delete table inet mine; nft delete table inet broken; nft delete table bridge broken") })
+	t.Cleanup(func() {
+		h.shell("iptables -F DOCKER-USER; nft delete table inet mine; nft delete table inet broken; nft delete table bridge broken")
+	})
 	return h
 }
 
@@ -130,6 +132,18 @@ func TestRollbackKeepsTheAddressesAndTheBridgeThatRulesName(t *testing.T) {
 			wantSame("after the next up")
 		}
 	})
+}
+
+func TestInterruptedStopStartsTheProjectWithItsAddresses(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "an interrupted move under a rule for an address")
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	h := newRuledHost(t, e, "")
+	wantSame := h.admitsOnlyWeb()
+	h.composeProject = h.interferingAt(t, "compose*' stop'", "kill -INT $PPID")
+	h.reads(h.isRefused("weft migrate"), "interrupted", "!stays stopped", "!undoing failed")
+	wantSame("after the rollback")
 }
 
 func TestMigrateKeepsAllAddressesIfARuleNamesOne(t *testing.T) {

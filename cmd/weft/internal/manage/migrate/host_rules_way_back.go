@@ -102,11 +102,18 @@ func (p *Plan) restoreNetworks(ctx context.Context, names []string) (replaced []
 	if _, err := client.Inspect(ctx, engine.Networks, names, &present); err != nil {
 		return nil, err
 	}
+	info, err := client.Info(ctx)
+	if err != nil {
+		return nil, err
+	}
+	dockerd := engine.Engine{Version: info.ServerVersion}
 	before := p.networksBefore()
 	var removals, creations []steps.Step
 	for _, n := range present {
 		old := before[n.Name]
-		if n.ID == old.ID || n.Driver != "bridge" {
+		// Earlier engines refuse --ip in a subnet that they chose.
+		takesAddresses := len(old.Kept) == 0 || p.hasDeclaredSubnet(n) || dockerd.MajorVersion() >= 29
+		if n.ID == old.ID && takesAddresses || n.Driver != "bridge" {
 			continue
 		}
 		if !p.hasDeclaredSubnet(n) {

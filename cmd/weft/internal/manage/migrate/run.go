@@ -177,8 +177,9 @@ func (p *Plan) move(from, to compose) []steps.Step {
 	}
 	list := []steps.Step{
 		onFailure(guarded(p.checkRestored, p.restore(from))...),
+		onFailure(p.restoreForRules(!p.options.Undo)), // A stop already frees the dynamic addresses.
 		p.stop(from),
-		onFailure(p.unlessIntact(p.removeNetworks()), p.unlessIntact(p.recreate(from)), p.restoreForRules(!p.options.Undo)),
+		onFailure(p.unlessIntact(p.removeNetworks()), p.unlessIntact(p.recreate(from))),
 		p.removeNetworks(),
 		p.recreate(to),
 		p.restoreForRules(p.options.Undo),
