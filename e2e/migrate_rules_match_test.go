@@ -227,3 +227,16 @@ func TestMigrateLeavesNoBridgeOutsideFirewalldsZones(t *testing.T) {
 	h.reads(h.isRefused("weft migrate --network named"), "shop0 would be in no zone of firewalld")
 	h.types("weft migrate --network named -o com.docker.network.bridge.name=")
 }
+
+// No probe covers a UDP port. Here, it is lost because the file changes while the project is stopped.
+func TestMigrateRollsBackIfUDPPortClosesUnannounced(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "a port that only the comparison after the move misses")
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	e.Allow(" -I FORWARD ", 0, 4*harness.HookMoves, "the engine inserts the rules of each network")
+	h := ruledHost{advisee: newAdvisee(t, e)}
+	h.write(t, "compose.yaml", fmt.Sprintf("services:\n  dns:\n    image: %q\n    ports: [5353:53/udp]\n", harness.Image))
+	h.types("compose up -d")
+	h.reads(h.failsToMove("sed -i /ports/d compose.yaml"), "the move closed what was open: dns publishes 53/udp at no address")
+}

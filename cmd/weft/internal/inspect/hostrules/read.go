@@ -177,9 +177,12 @@ func kernelHasIPv6() bool {
 	return err == nil
 }
 
-// findSystemProgram also looks in the directories that the PATH of cron lacks.
+// systemDirectories has the directories that the PATH of cron lacks, and that in which k3s has its own ipset.
+var systemDirectories = []string{"/usr/sbin/", "/sbin/", "/var/lib/rancher/k3s/data/current/bin/"}
+
+// findSystemProgram looks in the PATH, and then in systemDirectories.
 func findSystemProgram(name string) (program steps.Program, found bool) {
-	for _, dir := range []string{"", "/usr/sbin/", "/sbin/"} {
+	for _, dir := range append([]string{""}, systemDirectories...) {
 		if path, err := exec.LookPath(dir + name); err == nil {
 			return steps.Program{Name: path}, true
 		}

@@ -12,12 +12,13 @@ type Result struct {
 	Unannounced []string // the lines about the changes that showed only afterwards
 	Closed      bool     // whether the latest comparison has passed
 
-	portsUnknown  bool // whether the plugin did not tell its ports
-	healthPending bool // whether the wait ended before a health check had a result
+	lostPorts     []string // the listeners that a move to weft has ended without announcing it
+	portsUnknown  bool     // whether the plugin did not tell its ports
+	healthPending bool     // whether the wait ended before a health check had a result
 }
 
 // Compare finds the changes that were not announced. A move to weft fails if one opens a path, or if the
-// networks close one. A container that is still starting may lack ports and routes, so the probes decide about those.
+// networks close one. A container that is still starting may lack ports and routes, so those count only after the wait.
 func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 	if b.Networks == nil {
 		return Result{Closed: true}, nil
@@ -38,6 +39,7 @@ func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 		if now, found := observed[c.replica]; found {
 			r.portsUnknown = r.portsUnknown || now.Ports == nil
 			list = append(list, c.service.observedChanges(b.Replicas[c.replica], now)...)
+			r.lostPorts = append(r.lostPorts, sc.lostPorts(b, networks, c, now)...)
 		}
 	}
 	var opened []string
@@ -60,6 +62,21 @@ func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 	return r, nil
 }
 
+// lostPorts describes the listeners that a container has lost unannounced, although its networks are to work as before.
+func (sc Scope) lostPorts(b Baseline, after Networks, c member, now Observation) (lost []string) {
+	moved := sc.Moved(b.Networks, after)
+	intended := func(name string) bool { return closesOnPurpose(b.Networks[name], after[name]) }
+	if sc.Undo || len(moved) == 0 || slices.ContainsFunc(moved, intended) {
+		return nil
+	}
+	for _, change := range portChanges(c.service.Name, b.Replicas[c.replica].Ports, now.Ports) {
+		if change.Effect == Closes && !slices.Contains(b.Announced, change.id()) {
+			lost = append(lost, change.Text)
+		}
+	}
+	return lost
+}
+
 // Verify checks the started containers, and waits until the probes pass.
 func (sc Scope) Verify(ctx context.Context, b Baseline, probes []Probe) (Result, error) {
 	return sc.VerifyAfter(ctx, b, func(ctx context.Context) (bool, error) { return sc.await(ctx, probes) })
@@ -78,6 +95,9 @@ func (sc Scope) VerifyAfter(ctx context.Context, b Baseline, await func(context.
 	}
 	r, err = sc.Compare(ctx, b)
 	r.healthPending = healthPending
+	if err == nil && len(r.lostPorts) > 0 {
+		return r, fmt.Errorf("the move closed what was open: %s", r.lostPorts[0])
+	}
 	return r, err
 }
 
