@@ -49,10 +49,13 @@ func (sc Scope) addressRule(containers []engine.Container, n Network) (r address
 		fixed = append(fixed, hostrules.ParsePrefix(pool.Gateway))
 	}
 	for _, c := range running {
-		requested := c.Endpoint(n.Name).IPAMConfig
 		fixed = append(fixed, hostrules.ParsePrefix(c.Endpoint(n.Name).Gateway4))
-		if !sc.Undo { // The way back takes out the addresses that the move has fixed.
-			fixed = append(fixed, hostrules.ParsePrefix(requested.IPv4Address), hostrules.ParsePrefix(requested.IPv6Address))
+		if sc.Undo { // The way back takes out the addresses that the move has fixed.
+			continue
+		}
+		// Only the service's addresses count. One that is fixed in the container alone ends when Compose recreates it.
+		for _, requested := range c.service.Attachments[n.Name].Addresses {
+			fixed = append(fixed, hostrules.ParsePrefix(requested))
 		}
 	}
 	for _, subnet := range n.Subnets() {

@@ -37,6 +37,16 @@ func TestServicesKeepTheirAddressesIfARuleNamesOne(t *testing.T) {
 	}
 }
 
+// A rollback and --undo fix the addresses in the containers, but not in the files.
+func TestSecondMoveKeepsTheAddressesThatTheWayBackHasFixed(t *testing.T) {
+	p := livePlan(t, "services: {web: {}}", nil)
+	web := replicaAt(t, "web", 1, "172.18.0.3")
+	web.Endpoints[0].IPAMConfig.IPv4Address = "172.18.0.3"
+	p.containers = []engine.Container{web}
+	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d 172.18.0.3/32 -j DROP")
+	wantPlanned(t, p, "ipv4_address: 172.18.0.3", "keep their addresses", "!Opens")
+}
+
 func TestJobGetsAnAddressThatNobodyNeeds(t *testing.T) {
 	p := livePlan(t, "services: {web: {}, job: {}, idle: {networks: {default: {ipv4_address: 172.18.0.4}}}}", nil)
 	p.containers = []engine.Container{replicaAt(t, "job", 1, ""), replicaAt(t, "web", 1, "172.18.0.3")}
