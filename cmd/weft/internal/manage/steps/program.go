@@ -82,8 +82,10 @@ func (p Program) Outputs(ctx context.Context, args ...string) ([]byte, string, e
 // enginePrefix matches what Docker puts before the error of a plugin.
 var enginePrefix = regexp.MustCompile(`^Error response from daemon: |(remote: )?(Network|Ipam)Driver\.\w+: `)
 
-// lastMessage returns the last line that is neither empty nor a pointer to the help.
+// lastMessage returns the last line that is neither empty nor a pointer to the help. Docker quotes an error of iptables
+// with its line break, so the exit status after that counts as part of the line.
 func lastMessage(stderr string) string {
+	stderr = strings.ReplaceAll(stderr, "\n (exit status ", " (exit status ")
 	for _, line := range slices.Backward(strings.Split(stderr, "\n")) {
 		line = strings.TrimSpace(line)
 		if line != "" && !strings.Contains(line, " --help'") {

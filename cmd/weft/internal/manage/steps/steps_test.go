@@ -74,6 +74,14 @@ func TestProgramErrorIsItsLastMessage(t *testing.T) {
 	}
 }
 
+func TestProgramErrorHasTheReasonBeforeAnExitStatus(t *testing.T) {
+	const script = `printf "Creating\nfailed:  (iptables failed: No chain by that name.\n (exit status 1))\n" >&2; exit 1`
+	_, err := Program{Name: "sh"}.Output(t.Context(), "-c", script)
+	if err == nil || err.Error() != "sh: failed:  (iptables failed: No chain by that name. (exit status 1))" {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestNestedRollbackIsAnnouncedOnce(t *testing.T) {
 	var j journal
 	var out strings.Builder
