@@ -64,6 +64,8 @@ func (d Difference) Effect(network, verb string) string {
 		what += " under the host's address"
 	case x.aspect == inSource && x.sample.outgoing && x.docker.source.IsGlobalUnicast():
 		what += " from another address than " + x.docker.source.String()
+	case x.aspect == inSource && !x.sample.outgoing && x.sample.inside == "" && x.weft.source == x.sample.peer():
+		what += " under their own addresses instead of the host's"
 	case x.aspect != inPassage:
 		what += " from another address"
 	case x.docker.diverted != nil && !x.weft.blocked:

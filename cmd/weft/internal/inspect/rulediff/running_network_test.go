@@ -87,10 +87,14 @@ func TestChangedPathOfRunningNetworkIsFound(t *testing.T) {
 		want []string
 	}{
 		"all rules and chains flushed": {host{"deleted": "-A |:DOCKER", "first": onlyWebInInput}, []string{opensDatabase, "docker-proxy"}},
-		"Docker's chains emptied":      {host{"deleted": "-A ", "first": onlyWebInInput}, []string{opensDatabase, "containers of shop would reach the outside"}},
-		"one port's DNAT deleted":      {host{"deleted": "5432 -j DNAT", "first": "-A INPUT -j DROP"}, []string{opensDatabase}},
-		"one port's ACCEPT deleted":    {host{"deleted": "5432 -j ACCEPT"}, []string{"opens=true intended=false option= `` strangers would reach db at port 5432, "}},
-		"masquerading deleted":         {host{"deleted": "172.30.1.0/24"}, []string{"opens=true", "would reach the outside under the host's address"}},
+		"a port that docker-proxy serves": {
+			host{"deleted": "-A |:DOCKER", "first": onlyWebInInput},
+			[]string{"strangers would reach web at port 8080 under their own addresses instead of the host's"},
+		},
+		"Docker's chains emptied":   {host{"deleted": "-A ", "first": onlyWebInInput}, []string{opensDatabase, "containers of shop would reach the outside"}},
+		"one port's DNAT deleted":   {host{"deleted": "5432 -j DNAT", "first": "-A INPUT -j DROP"}, []string{opensDatabase}},
+		"one port's ACCEPT deleted": {host{"deleted": "5432 -j ACCEPT"}, []string{"opens=true intended=false option= `` strangers would reach db at port 5432, "}},
+		"masquerading deleted":      {host{"deleted": "172.30.1.0/24"}, []string{"opens=true", "would reach the outside under the host's address"}},
 		"the jump to NAT narrowed": {
 			host{"deleted": "--dst-type LOCAL", "nat": "-A PREROUTING -i wg0 -m addrtype --dst-type LOCAL -j DOCKER", "first": "-A INPUT -j DROP"},
 			[]string{"strangers would reach web at port 8080 and db at port 5432, "},
