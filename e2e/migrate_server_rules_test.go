@@ -46,7 +46,7 @@ func TestMigrateChangesNoPathOnRealServers(t *testing.T) {
 			name:    "a script has flushed Docker's rules",
 			setUp:   rulesScript("flush.sh"),
 			closed:  []string{"LAN to db", "peer to db", "web to host"},
-			refusal: `(?m)^Opens: .*5432`,
+			refusal: `(?ms)^Warning: Docker's chains in iptables are missing.*^Opens: [^\n]*5432`,
 		},
 		{
 			name:    "CSF keeps an empty chain DOCKER",
@@ -116,6 +116,28 @@ func TestMigrateChangesNoPathOnRealServers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestUndoStopsNothingIfDockerCannotCreateANetwork moves a project back after a script has deleted Docker's chains.
+func TestUndoStopsNothingIfDockerCannotCreateANetwork(t *testing.T) {
+	harness.OnlyNightly(t, "a failed --undo returns to weft anyway")
+	t.Parallel()
+	onlyWithCurrentDrivers(t)
+	s := newRulesServer(t)
+	s.migrate(t, "--yes", "now uses weft")
+	s.e.Net(t, "sh", "-ec", "iptables -F; iptables -X; iptables -t nat -F; iptables -t nat -X")
+	state := func() string { return s.e.Must(t, "inspect", "-f", "{{.Id}} {{.State.StartedAt}}", "web", "db") }
+	before := state()
+	s.migrate(t, "--undo --yes", "first restart Docker", "exit status 1")
+	if after := state(); after != before {
+		t.Errorf("weft has changed\n%s\nto\n%s", before, after)
+	}
+
+	s.e.Stop(t)
+	s.e.Start(t)
+	s.e.WaitPlugin(t)
+	s.e.Must(t, "start", "web", "db")
+	s.migrate(t, "--undo --yes", "now uses Docker's drivers")
 }
 
 // rulesServer is a host on which serverProject runs.

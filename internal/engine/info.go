@@ -12,6 +12,7 @@ type Info struct {
 	OperatingSystem string
 	DockerRootDir   string
 	SecurityOptions []string
+	FirewallBackend struct{ Driver string } // empty if the engine does not report it
 }
 
 // Info describes the engine.

@@ -169,6 +169,9 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	if err := p.checkStartable(ctx); err != nil {
 		return err
 	}
+	if err := p.checkDockersChains(ctx); err != nil {
+		return err
+	}
 	p.noteHooks()
 	p.noteInitJobs()
 	p.noteIrreversible()
