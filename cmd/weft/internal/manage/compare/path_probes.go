@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -20,9 +21,6 @@ import (
 
 // pathTimeout is how long a path may take to answer. All are tried at once, so closed ones delay a move by this much.
 const pathTimeout = time.Second
-
-// echoIdentifier is that of each ping. Any reply from the destination proves the path, so it need not be unique.
-const echoIdentifier = 0x7766
 
 // errUnreachable means that a container has lost a path.
 var errUnreachable = errors.New("no longer reaches")
@@ -141,7 +139,9 @@ func answersPing(ctx context.Context, ns *nettrace.Namespace, to netip.Addr) boo
 	}
 	ctx, cancel := context.WithTimeout(ctx, pathTimeout)
 	defer cancel()
-	outcome, _, err := ns.Send(ctx, nettrace.Probe{Proto: "icmp", To: to, Port: echoIdentifier})
+	// With the identifier of an earlier ping, a firewall would accept this one as part of an established connection.
+	identifier := rand.N[uint16](1<<16-1) + 1
+	outcome, _, err := ns.Send(ctx, nettrace.Probe{Proto: "icmp", To: to, Port: identifier})
 	return err == nil && outcome == nettrace.Answered
 }
 

@@ -51,6 +51,22 @@ func TestPathProbesFailOnceSiblingOrGatewayIsCutOff(t *testing.T) {
 	}
 }
 
+func TestPathProbeDoesNotPassAsPartOfAnEarlierOne(t *testing.T) {
+	h := newVPNHost(t)
+	h.addSibling(t)
+	networks := Networks{"shop": h.network}
+	probes := pathProbes(h.scope.members(h.containers), "shop", networks, networks)
+	round := func() error {
+		_, err := h.scope.RunProbes(t.Context(), probes, h.containers, true)
+		return err
+	}
+	h.host.Exec("nft", "table inet t { chain c { type filter hook input priority 0; ct state established accept; }; }")
+	waittest.For(t, "all paths work", round)
+	h.host.Exec("nft", "add rule inet t c icmp type echo-request drop")
+	const want = "web no longer reaches its gateway on shop"
+	waittest.Until(t, want, func() bool { return strings.Contains(fmt.Sprint(round()), want) })
+}
+
 func TestPathsThatTheUserClosesAreNotProbed(t *testing.T) {
 	for option, want := range map[string]bool{
 		plugin.OptionICC + "=false": true, plugin.OptionMasquerade + "=false": true, "policy=closed": true, "egress=none": true,
