@@ -42,20 +42,6 @@ func TestSavedPortsReturnAfterDateIsSetBack(t *testing.T) {
 	r.wantOpen("8080>10.1.0.3:80", "8081>10.1.0.3:81")
 }
 
-func TestLastPolicyReturnsAfterDateIsSetBack(t *testing.T) {
-	const closed = "policy=closed\n"
-	r := newProjectRig(t)
-	for _, policy := range []string{lanOnlyPolicy, closed} {
-		r.up("shop_default", firstChosen, "")
-		r.set("shop_default", policy)
-		r.down("shop_default")
-		r.stepDate(-time.Hour)
-	}
-	r.up("shop_default", firstChosen, "")
-	r.run("web", "shop_default")
-	r.wantPolicy("shop_default", closed)
-}
-
 // A container gets the address of one that has vanished, whose record has a later date.
 func TestRunningContainerKeepsItsPortAfterDateIsSetBack(t *testing.T) {
 	r := newParentRig(t, "macvlan")

@@ -1,8 +1,12 @@
 package savedpolicy
 
 import (
+	"path/filepath"
 	"testing"
+	"time"
 
+	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/compattest"
 )
 
@@ -19,5 +23,25 @@ func TestOnlyContainersOfOwnComposeServiceShareKey(t *testing.T) {
 		if got := e.containerKey(name); got != want {
 			t.Errorf("%q has the key %q, want %q", name, got, want)
 		}
+	}
+}
+
+func TestLastRemovedOverlayComesFirstAfterDateIsSetBack(t *testing.T) {
+	db, err := store.Open(filepath.Join(t.TempDir(), "db"), store.Options{NoSync: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = db.Close() })
+	const first, second = "aaaaaaaaaaaaaaaaaaaaaaaaa", "bbbbbbbbbbbbbbbbbbbbbbbbb" // a swarm's IDs
+	table, now := New(db), time.Now()
+	for _, id := range []string{first, second} {
+		n := Network{Network: record.Network{ID: id, PolicySet: 1, Options: record.Options{VNI: 40}}}
+		if err := table.Remove(t.Context(), Networks{id: n}, id, nil, now); err != nil {
+			t.Fatal(err)
+		}
+		now = now.Add(-time.Hour)
+	}
+	if got := table.OfSwarmOverlays(); len(got) != 2 || got[0].ID != second {
+		t.Errorf("the removed overlays are %+v, want %s first", got, second)
 	}
 }
