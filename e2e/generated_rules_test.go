@@ -43,8 +43,8 @@ func TestMigrateRefusesOrKeepsEveryPathUnderGeneratedRules(t *testing.T) {
 	t.Cleanup(func() {
 		harness.Note("generated rules: %+v", counts.figures)
 		// The probes cover few addresses and ports, so some refusals for other ones count as false.
-		if c := counts.figures; *rulesOnly == "" && c.FalseRefusals*5 > c.Sets {
-			t.Errorf("%d of %d sets are refused although no path differs, want at most a fifth", c.FalseRefusals, c.Sets)
+		if c := counts.figures; *rulesOnly == "" && c.FalseRefusals*10 > c.Sets {
+			t.Errorf("%d of %d sets are refused although no path differs, want at most a tenth", c.FalseRefusals, c.Sets)
 		}
 	})
 	const setsForEachHost = 125
