@@ -74,6 +74,7 @@ the network further options.`,
 			p.printNote("--egress has no effect with --undo.")
 		}
 		o.Sudo = p.sudo()
+		o.DryRun = flags.Lookup("dry-run").Value.String() == "true"
 		if o.Wait <= 0 {
 			return usageErrorf("--wait %v: too short; write a time such as 5m", o.Wait)
 		}
@@ -115,8 +116,8 @@ the network further options.`,
 				return err
 			}
 		}
-		if plan.NeedsConsent() && !runner.DryRun {
-			if err := p.confirmPathChanges(c.Context(), *yes); err != nil {
+		if plan.NeedsConsent() {
+			if err := p.confirmPathChanges(c.Context(), *yes, runner.DryRun); err != nil {
 				return err
 			}
 		}
@@ -179,8 +180,13 @@ func (p program) allEndpoints(ctx context.Context) ([]status.Endpoint, error) {
 }
 
 // confirmPathChanges returns nil if the user agrees at a terminal. --yes does not stand for that answer.
-func (p program) confirmPathChanges(ctx context.Context, yes bool) error {
+// A dry run only says so.
+func (p program) confirmPathChanges(ctx context.Context, yes, dryRun bool) error {
 	const advice = `see to the lines with "Opens:", "Closes:" or "Unchecked:"`
+	if dryRun {
+		p.printMigration([]string{"Without --dry-run, --yes would refuse: " + advice + ", or agree at a terminal."})
+		return nil
+	}
 	if yes || !isTerminal(p.in) {
 		return errors.New("the move may change who reaches whom, so nothing was changed; " + advice + ", or agree at a terminal, without --yes")
 	}

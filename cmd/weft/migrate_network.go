@@ -107,8 +107,8 @@ func (p program) moveNetwork(ctx context.Context, r moveRequest, o migrate.Optio
 			return nil, err
 		}
 	}
-	if plan.NeedsConsent() && !runner.DryRun {
-		if err := p.confirmPathChanges(ctx, r.yes); err != nil {
+	if plan.NeedsConsent() {
+		if err := p.confirmPathChanges(ctx, r.yes, runner.DryRun); err != nil {
 			return nil, err
 		}
 	}

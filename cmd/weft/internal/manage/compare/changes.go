@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -38,6 +39,14 @@ func (e Effect) Begins(line string) bool { return strings.HasPrefix(line, string
 // NeedsConsent reports whether a line of a plan keeps --yes from moving.
 func NeedsConsent(line string) bool {
 	return Opens.Begins(line) || Closes.Begins(line) || Unchecked.Begins(line)
+}
+
+// AnyNeedsConsent reports whether the lines of a plan keep --yes from moving.
+func AnyNeedsConsent(lines []string, onlyOpenings bool) bool {
+	if onlyOpenings {
+		return slices.ContainsFunc(lines, Opens.Begins)
+	}
+	return slices.ContainsFunc(lines, NeedsConsent)
 }
 
 // Change is a difference between the states before and after the move.

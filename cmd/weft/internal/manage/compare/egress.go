@@ -35,7 +35,7 @@ func (sc Scope) EngineEgressReasons(moving []string, plain Networks, choice stri
 func (sc Scope) EngineEgressLosses(name string, before, plain, after Networks) []string {
 	losses := plain[name].egressSettings()
 	old := before[name]
-	if len(sc.lostRules(name, old, after)) > len(sc.lostRules(name, old, plain)) {
+	if len(sc.lostRules(nil, name, old, after)) > len(sc.lostRules(nil, name, old, plain)) {
 		losses = append(losses, "the firewall rules for its subnet or bridge")
 	}
 	for _, s := range sc.Services {

@@ -15,16 +15,13 @@ type Prediction struct {
 	Notes   []string // the lines that the user reads, with those of Changes
 }
 
-// NeedsConsent reports whether a path may change.
-func (p Prediction) NeedsConsent() bool { return slices.ContainsFunc(p.Notes, NeedsConsent) }
-
 // Predict records the present state in the baseline, and names what will differ from it.
 func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Container, before, after Networks) (Prediction, error) {
 	if len(sc.replaced(before, after)) == 0 {
 		return Prediction{}, nil
 	}
 	b.Networks = before
-	p := Prediction{Changes: sc.ruleChanges(before, after)}
+	p := Prediction{Changes: sc.ruleChanges(containers, before, after)}
 	var explained []string                // the subjects of the lost rules that another line says more about
 	if len(sc.Moved(before, after)) > 0 { // A repair is meant to bring routes and ports back.
 		if b.Replicas == nil {

@@ -4,21 +4,24 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/engine"
 )
 
-// ruleChanges returns the firewall and routing rules that stop matching the containers' packets.
-func (sc Scope) ruleChanges(before, after Networks) (list []Change) {
+// ruleChanges returns the firewall and routing rules that stop matching the containers' packets. Without
+// containers, the lines name only the network.
+func (sc Scope) ruleChanges(containers []engine.Container, before, after Networks) (list []Change) {
 	for _, name := range sc.replaced(before, after) {
-		list = append(list, sc.lostRules(name, before[name], after)...)
+		list = append(list, sc.lostRules(containers, name, before[name], after)...)
 	}
 	return list
 }
 
 // lostRules returns the rules that match a network before the move, but not after it.
-func (sc Scope) lostRules(name string, old Network, after Networks) (list []Change) {
+func (sc Scope) lostRules(containers []engine.Container, name string, old Network, after Networks) (list []Change) {
 	if old.Mode() != "bridge" { // The host does not forward the packets of a macvlan network.
 		return nil
 	}
@@ -32,10 +35,48 @@ func (sc Scope) lostRules(name string, old Network, after Networks) (list []Chan
 		}
 		if remedy != "" {
 			what := lostRuleSubject(r.Text, name)
-			list = append(list, Change{what, what + "; " + remedy, effectOf(opens, true)})
+			outcome := "may no longer reach, or be reached by, some hosts"
+			if opens {
+				outcome = "may reach, or be reached by, hosts that are blocked now"
+			}
+			text := fmt.Sprintf("%s %s, because %s; %s", sc.matchedBy(containers, name, r), outcome, what, remedy)
+			list = append(list, Change{what, text, effectOf(opens, true)})
 		}
 	}
 	return list
+}
+
+// matchedBy names the services whose addresses on a network a rule singles out, or else all of its containers.
+func (sc Scope) matchedBy(containers []engine.Container, network string, r hostrules.Rule) string {
+	all := "the containers of " + network
+	if slices.ContainsFunc(r.Matches, func(m hostrules.Match) bool { return m.Negated }) {
+		return all
+	}
+	var services []string
+	for _, c := range sc.runningOn(containers, network) {
+		e := c.Endpoint(network)
+		namesIt := func(m hostrules.Match) bool {
+			return m.Prefix.IsSingleIP() && (m.Prefix.Contains(e.IPv4) || m.Prefix.Contains(e.IPv6))
+		}
+		if slices.ContainsFunc(r.Matches, namesIt) && !slices.Contains(services, c.service.Name) {
+			services = append(services, c.service.Name)
+		}
+	}
+	if len(services) == 0 {
+		return all
+	}
+	return strings.Join(services, " and ")
+}
+
+// SameChange reports whether two lines of plans announce the same change. Whom the line of a lost rule names depends on
+// the containers that run.
+func SameChange(a, b string) bool {
+	_, causeA, _ := strings.Cut(a, ", because ")
+	_, causeB, _ := strings.Cut(b, ", because ")
+	if strings.Contains(causeA, "` stops matching ") {
+		return causeA == causeB && Opens.Begins(a) == Opens.Begins(b)
+	}
+	return a == b
 }
 
 func lostRuleSubject(rule, network string) string {

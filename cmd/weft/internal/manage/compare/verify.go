@@ -31,7 +31,7 @@ func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	list := slices.Concat(sc.networkChanges(b.Networks, networks), sc.ruleChanges(b.Networks, networks))
+	list := slices.Concat(sc.networkChanges(b.Networks, networks), sc.ruleChanges(nil, b.Networks, networks))
 	closes := func(c Change) bool { return c.Effect == Closes && !slices.Contains(b.Announced, c.id()) }
 	closing := slices.IndexFunc(list, closes)
 	observed := sc.observe(ctx, containers, networks)
@@ -103,7 +103,7 @@ func (sc Scope) VerifyAfter(ctx context.Context, b Baseline, await func(context.
 
 // Openings returns what the networks open beyond the announced changes. It needs no running container.
 func (sc Scope) Openings(b Baseline, now Networks) (opened []string) {
-	for _, c := range slices.Concat(sc.networkChanges(b.Networks, now), sc.ruleChanges(b.Networks, now)) {
+	for _, c := range slices.Concat(sc.networkChanges(b.Networks, now), sc.ruleChanges(nil, b.Networks, now)) {
 		if c.Effect == Opens && !slices.Contains(b.Announced, c.id()) {
 			opened = append(opened, c.Text)
 		}

@@ -123,10 +123,19 @@ func (o Options) modeFlags() (flags []string) {
 	return flags
 }
 
+// repeatedCommand returns the user's command. A dry run stays one.
+func (o Options) repeatedCommand() string {
+	flags := o.modeFlags()
+	if o.DryRun {
+		flags = append(flags, "--dry-run")
+	}
+	return o.migrateCommand(flags...)
+}
+
 // commandWithVariables returns the user's command under a sudo that passes variables on.
 func (o Options) commandWithVariables(names []string) string {
 	o.Sudo = "sudo --preserve-env=" + strings.Join(names, ",") + " "
-	return o.migrateCommand(o.modeFlags()...)
+	return o.repeatedCommand()
 }
 
 // adviseSudo adds the user's command under sudo to an error that root would not get.
@@ -135,7 +144,7 @@ func (o Options) adviseSudo(err error) error {
 		return err
 	}
 	o.Sudo = "sudo "
-	return fmt.Errorf("%w; this project needs root, so type: %s", err, o.migrateCommand(o.modeFlags()...))
+	return fmt.Errorf("%w; this project needs root, so type: %s", err, o.repeatedCommand())
 }
 
 // redoCommand returns the commands that move the project back, and then to weft again.

@@ -10,10 +10,7 @@ import (
 // NeedsConsent reports whether the move to weft may change a path, so that a person has to agree. The way back is never
 // refused. Only an opening counts in a repeated run, because the project may be down.
 func (p *Plan) NeedsConsent() bool {
-	if p.resumed != nil {
-		return !p.options.Undo && slices.ContainsFunc(p.prediction.Notes, compare.Opens.Begins)
-	}
-	return !p.options.Undo && p.prediction.NeedsConsent()
+	return !p.options.Undo && compare.AnyNeedsConsent(p.prediction.Notes, p.resumed != nil)
 }
 
 // predictChanges records the project's present state, and names what will differ from it.

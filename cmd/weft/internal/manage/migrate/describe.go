@@ -68,7 +68,25 @@ func (p *Plan) describeContainers() []string {
 	if p.options.pins() {
 		return lines
 	}
-	return append(lines, "Addresses and host ports that the project does not set may change.")
+	return append(lines, p.unsetValues()+" that the project does not set may change.")
+}
+
+// unsetValues names what recreated containers may lose. It leaves out the addresses that they keep for the host's rules.
+func (p *Plan) unsetValues() string {
+	before := p.networksBefore()
+	keeping := 0
+	for _, n := range before {
+		if len(n.Kept) > 0 {
+			keeping++
+		}
+	}
+	switch keeping {
+	case 0:
+		return "Addresses and host ports"
+	case len(before):
+		return "Host ports"
+	}
+	return "Host ports and other networks' addresses"
 }
 
 // usesOverride reports whether the project has the override after the change.

@@ -31,7 +31,7 @@ func TestRoutingRulesKeepTheSubnetOrAreNamed(t *testing.T) {
 		"ip rule add from 172.18.0.0/16 lookup 100":     {"subnet: 172.18.0.0/16", "!stops"},
 		"ip rule add to 172.18.0.0/16 prohibit":         {"subnet: 172.18.0.0/16", "!stops"},
 		"ip -6 rule add from fd00:18::/64 lookup 100":   {"subnet: fd00:18::/64", "!stops"},
-		"ip rule add from 172.18.0.2 lookup 100 pref 7": {"Opens: the rule `ip -4 rule add priority 7 from 172.18.0.2 lookup 100`"},
+		"ip rule add from 172.18.0.2 lookup 100 pref 7": {"Opens:", "because the rule `ip -4 rule add priority 7 from 172.18.0.2 lookup 100`"},
 		"ip rule add from 172.18.0.2 lookup main":       {"Closes:", "!Opens"},
 		"ip rule add not from 172.18.0.2 lookup main":   {"Opens:"},
 		"ip -6 rule add iif br-0123456789ab lookup 100": {"bridge.name: br-0123456789ab", "!stops"},

@@ -102,3 +102,22 @@ func TestCompose1KeepsNoBridgeNameThatARollbackWouldLose(t *testing.T) {
 		wantPlanned(t, p, want)
 	}
 }
+
+func TestLostRuleNamesTheServiceFirst(t *testing.T) {
+	for target, want := range (texts{"DROP": "Opens: web may reach", "ACCEPT": "Closes: web may no longer reach"}) {
+		p := livePlan(t, "services: {web: {}, db: {}}", nil)
+		p.containers = []engine.Container{replicaAt(t, "web", 1, "172.18.0.2"), replicaAt(t, "web", 2, "172.18.0.3"), replicaAt(t, "db", 1, "172.18.0.4")}
+		p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d 172.18.0.3/32 -j "+target)
+		wantPlanned(t, p, want)
+	}
+}
+
+func TestKeptAddressesAreNotSaidToChange(t *testing.T) {
+	for address, want := range (texts{"172.18.0.3": "Host ports that", "172.19.0.3": "Addresses and host ports that"}) {
+		p := livePlan(t, "services: {web: {}}", nil)
+		p.containers = []engine.Container{replicaAt(t, "web", 1, "172.18.0.3")}
+		p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d "+address+"/32 -j DROP")
+		wantPlanned(t, p)
+		wantLastLine(t, p.describeContainers(), want)
+	}
+}

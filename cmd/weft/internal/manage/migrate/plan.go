@@ -30,6 +30,7 @@ type Options struct {
 	ProjectDir      string   // ProjectDir is Compose's --project-directory.
 	InPlace         bool     // InPlace edits the user's files instead of writing an override.
 	Undo            bool
+	DryRun          bool          // DryRun is for the advice that repeats the user's command.
 	Driver          string        // Driver is the engine's name for the plugin, such as weft:latest.
 	Egress          string        // Egress is engine or driver. If it is empty, the services decide.
 	Wait            time.Duration // Wait is how long names and ports may take to work again.

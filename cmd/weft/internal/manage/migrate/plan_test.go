@@ -202,3 +202,10 @@ networks: {lan: {driver: macvlan, ipam: {config: [{subnet: 192.168.20.0/24}, {su
 		t.Errorf("got %v, want advice", err)
 	}
 }
+
+func TestAdvisedSudoKeepsDryRun(t *testing.T) {
+	const want = "sudo --preserve-env=A weft migrate --in-place --dry-run"
+	if got := (Options{InPlace: true, DryRun: true}).commandWithVariables([]string{"A"}); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -93,7 +93,7 @@ func TestRepairNamesRulesForTheOldBridge(t *testing.T) {
 	p := movedPlan(t, plainProject+onWeft, nil)
 	p.moving = []string{"shop_default"}
 	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -o wfb0123456789ab -j DROP")
-	wantPlanned(t, p, "Opens: the rule")
+	wantPlanned(t, p, "Opens: the containers of shop_default", "stops matching")
 }
 
 func TestNewPlanIsComparedDespiteJournal(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
@@ -25,7 +26,7 @@ func (p *Plan) askPlugin(ctx context.Context) error {
 		return p.askPluginAfterKill(ctx, id)
 	}
 	if err := p.checkWithPlugin(ctx, id, p.move.To); err != nil {
-		return fmt.Errorf("network %s: the plugin would refuse the new network, so nothing was changed: %w", p.name(), err)
+		return p.refusal("the new network, so nothing was changed", err)
 	}
 	return nil
 }
@@ -46,7 +47,15 @@ func (p *Plan) askPluginAfterKill(ctx context.Context, id string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("network %s: the plugin would refuse both the new and the earlier network, so the update stays unfinished: %w", p.name(), err)
+	return p.refusal("both the new and the earlier network, so the update stays unfinished", err)
+}
+
+// refusal says what the plugin would refuse, unless the user may not ask it.
+func (p *Plan) refusal(what string, err error) error {
+	if errors.Is(err, fs.ErrPermission) && !p.options.Superuser {
+		return fmt.Errorf("network %s: only root can ask the plugin, so nothing was changed; repeat the command with sudo", p.name())
+	}
+	return fmt.Errorf("network %s: the plugin would refuse %s: %w", p.name(), what, err)
 }
 
 // checkWithPlugin asks whether n could replace the network with that ID.

@@ -21,10 +21,7 @@ func (p *Plan) notef(format string, args ...any) {
 // NeedsConsent reports whether a move to weft may change a path, so that a person has to agree. Only an opening counts in
 // an update, which closes what the user has typed, and in a repeated run, whose containers may be down.
 func (p *Plan) NeedsConsent() bool {
-	if p.Updates() || p.resumed {
-		return !p.options.Undo && slices.ContainsFunc(p.notes, compare.Opens.Begins)
-	}
-	return !p.options.Undo && slices.ContainsFunc(p.notes, compare.NeedsConsent)
+	return !p.options.Undo && compare.AnyNeedsConsent(p.notes, p.Updates() || p.resumed)
 }
 
 // Verb returns "move" or "update".
@@ -85,7 +82,8 @@ func (p *Plan) predict(ctx context.Context) error {
 	prediction, err := p.options.Predict(ctx, baseline, p.containers, baseline.Networks, p.move.networksWith(p.move.To))
 	for _, note := range prediction.Notes {
 		isAbout := func(option string) bool { return compare.IsOptionNote(note, p.name(), option) }
-		if !slices.Contains(p.move.Agreed, note) && !slices.ContainsFunc(p.move.Changes.keys(), isAbout) {
+		isSame := func(agreed string) bool { return compare.SameChange(agreed, note) }
+		if !slices.ContainsFunc(p.move.Agreed, isSame) && !slices.ContainsFunc(p.move.Changes.keys(), isAbout) {
 			p.notes = append(p.notes, note)
 			p.move.Agreed = append(p.move.Agreed, note)
 		}
@@ -113,7 +111,11 @@ func (p *Plan) noteDifferences() {
 	case record.ModeMacvlan:
 		p.notef("MAC addresses that you have not chosen change.")
 	case record.ModeBridge:
-		p.notef("Addresses and host ports that you have not chosen may change.")
+		if p.keepsAddresses() {
+			p.notef("Host ports that you have not chosen may change.")
+		} else {
+			p.notef("Addresses and host ports that you have not chosen may change.")
+		}
 	}
 	if from.Driver != record.ModeBridge {
 		return

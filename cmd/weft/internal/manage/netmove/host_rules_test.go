@@ -1,6 +1,8 @@
 package netmove
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
@@ -34,5 +36,27 @@ func TestMoveAndRollbackKeepWhatTheHostsRulesName(t *testing.T) {
 		if got := p.move.To.Options[record.OptionBridgeName]; got != want.bridge {
 			t.Errorf("%s: the bridge is %q, want %q", rule, got, want.bridge)
 		}
+	}
+}
+
+func TestUndoIsRefusedWithoutDockersChains(t *testing.T) {
+	p := Plan{move: journal{From: network{Driver: "weft"}, To: network{Driver: "bridge"}}}
+	p.options.Undo = true
+	p.options.Rules.Iptables = []hostrules.IptablesListing{{Program: "iptables", Text: "*filter\n:FORWARD DROP [0:0]\n"}}
+	if err := p.prepareWayBack(t.Context()); !strings.Contains(fmt.Sprint(err), "first restart Docker") {
+		t.Errorf("got %v, want the advice to restart Docker", err)
+	}
+	p.options.Rules.Iptables[0].Text += ":DOCKER - [0:0]\n"
+	if err := p.options.CheckWayBack(p.info); err != nil {
+		t.Errorf("with the chain: %v", err)
+	}
+}
+
+func TestKeptAddressesAreNotSaidToChange(t *testing.T) {
+	p := Plan{move: journal{From: network{Name: "proxy", Driver: "bridge"}}}
+	p.move.Baseline.Networks = compare.Networks{"proxy": {Kept: compare.Addresses{"web": nil}}}
+	p.noteDifferences()
+	if got := strings.Join(p.notes, "\n"); strings.Contains(got, "Addresses") || !strings.Contains(got, "Host ports") {
+		t.Errorf("got %q, want a warning about host ports alone", got)
 	}
 }

@@ -108,7 +108,7 @@ func (p *Plan) prepare(ctx context.Context) error {
 		}
 	}
 	if p.options.Undo {
-		if err := p.stopped.Add(ctx, p.options.Docker, p.move.pluginName()); err != nil {
+		if err := p.prepareWayBack(ctx); err != nil {
 			return err
 		}
 	}
@@ -119,6 +119,16 @@ func (p *Plan) prepare(ctx context.Context) error {
 		return err
 	}
 	return p.predict(ctx)
+}
+
+// prepareWayBack refuses an --undo that Docker could not finish, and takes note of a stopped plugin.
+func (p *Plan) prepareWayBack(ctx context.Context) error {
+	if p.destination().Driver == "bridge" {
+		if err := p.options.CheckWayBack(p.info); err != nil {
+			return err
+		}
+	}
+	return p.stopped.Add(ctx, p.options.Docker, p.move.pluginName())
 }
 
 func (p *Plan) readNetwork(ctx context.Context) error {
