@@ -58,9 +58,9 @@ linters:
             - "!**/cmd/weft/internal/inspect/nettrace/**"
             - "!**/cmd/weft/internal/inspect/nftchain/**"
             - "!**/cmd/weft/internal/inspect/stubresolver/**" # opens the files of containers with O_PATH
-            - "!**/cmd/weft/internal/inspect/layout/width.go" # reads the size of the terminal
+            - "!**/cmd/weft/internal/report/layout/width.go" # reads the size of the terminal
             - "!**/cmd/weft/terminal_test.go" # opens a pseudoterminal
-            - "!**/cmd/weft/internal/inspect/doctor/*_netns_test.go"
+            - "!**/cmd/weft/internal/doctor/*_netns_test.go"
             - "!**/e2e/**"
           deny:
             - {pkg: github.com/vishvananda, desc: &kernel only internal/kernel changes the kernel; hostinfo and nettrace read it for commands}
@@ -83,7 +83,7 @@ linters:
           files:
             - "$all"
             - "!**/cmd/weft/*.go"
-            - "!**/cmd/weft/internal/inspect/doctor/**"
+            - "!**/cmd/weft/internal/doctor/**"
             - "!**/cmd/weft/internal/inspect/hostinfo/**"
             - "!**/cmd/weft/internal/manage/create/**"
             - "!**/cmd/weft/internal/manage/upgradenotes/**"
@@ -91,7 +91,7 @@ linters:
             - {pkg: github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo, desc: only commands inspect the host; the plugin has internal/kernel}
         doctor:
           list-mode: lax
-          files: ["**/cmd/weft/internal/inspect/doctor/*.go", "!$test"]
+          files: ["**/cmd/weft/internal/doctor/*.go", "!$test"]
           deny:
             - {pkg: github.com/weftnet/weft/internal/kernel$, desc: hostinfo reads the host and changes nothing}
             - {pkg: github.com/weftnet/weft/internal/admin, desc: the command queries the plugins}
@@ -131,7 +131,7 @@ linters:
             - {pkg: github.com/insomniacslk/dhcp, desc: only internal/dhcp speaks DHCP}
         dns-library:
           list-mode: lax
-          files: ["$all", "!**/cmd/weft/internal/proxy/resolver/**", "!**/cmd/weft/internal/proxy/discovery/**", "!**/cmd/weft/internal/inspect/stubresolver/**", "!**/e2e/daemon/**", "!**/e2e/probe/**"]
+          files: ["$all", "!**/internal/resolver/**", "!**/driver/proxy/discovery/**", "!**/cmd/weft/internal/inspect/stubresolver/**", "!**/e2e/daemon/**", "!**/e2e/probe/**"]
           deny:
             - {pkg: github.com/miekg/dns, desc: only the resolvers and discovery speak DNS}
         store-libraries:
@@ -149,12 +149,12 @@ linters:
             - "!**/internal/engine/**"
             - "!**/internal/testutil/enginetest/**"
             - "!**/internal/testutil/servetest/**"
-            - "!**/cmd/weft/internal/inspect/metrics/**"
-            - "!**/cmd/weft/internal/inspect/page/**"
-            - "!**/cmd/weft/internal/inspect/web/**"
+            - "!**/cmd/weft/internal/daemon/metrics/**"
+            - "!**/cmd/weft/internal/daemon/page/**"
+            - "!**/cmd/weft/internal/daemon/web/**"
             - "!**/cmd/weft/internal/manage/upgrade/**"
-            - "!**/cmd/weft/internal/proxy/egress/**"
-            - "!**/ipam/stock/**"
+            - "!**/driver/proxy/egress/**"
+            - "!**/ipam/internal/prefetch/**"
             - "!**/contrib/**"
             - "!**/e2e/**"
           deny:
@@ -167,16 +167,16 @@ linters:
             - {pkg: github.com/gophercloud, desc: only weft-ipam speaks to a site's systems}
         prometheus:
           list-mode: lax
-          files: ["$all", "!**/cmd/weft/internal/inspect/metrics/**"]
+          files: ["$all", "!**/cmd/weft/internal/daemon/metrics/**"]
           deny:
-            - {pkg: github.com/prometheus, desc: only cmd/weft/internal/inspect/metrics speaks to Prometheus}
+            - {pkg: github.com/prometheus, desc: only cmd/weft/internal/daemon/metrics speaks to Prometheus}
         engine-api:
           list-mode: lax
           files:
             - "$all"
             - "!**/cmd/weft/*.go"
             - "!**/cmd/weft/internal/daemon/**"
-            - "!**/cmd/weft/internal/inspect/doctor/**"
+            - "!**/cmd/weft/internal/doctor/**"
             - "!**/cmd/weft/internal/inspect/enginedefaults/**"
             - "!**/cmd/weft/internal/inspect/explain/**"
             - "!**/cmd/weft/internal/inspect/macfilter/**"
@@ -194,7 +194,7 @@ linters:
             - {pkg: github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace, desc: commands enter containers; the plugin never does}
         web-page:
           list-mode: lax
-          files: ["**/cmd/weft/internal/inspect/page/*.go", "!$test"]
+          files: ["**/cmd/weft/internal/daemon/page/*.go", "!$test"]
           deny:
             - {pkg: github.com/weftnet/weft/driver$, desc: the page gets values from cmd}
             - {pkg: github.com/weftnet/weft/ipam$, desc: the page gets values from cmd}
@@ -209,7 +209,7 @@ linters:
             - {pkg: github.com/weftnet/weft/internal/admin, desc: wiring belongs in cmd}
         allocator:
           list-mode: strict
-          files: ["**/ipam/book/*.go", "!$test"]
+          files: ["**/ipam/internal/allocator/*.go", "!$test"]
           allow: [encoding/binary, fmt, maps, math/bits, net/netip, slices, strings, time, go4.org/netipx]
         dhcp-rules:
           list-mode: strict
@@ -217,7 +217,7 @@ linters:
           allow: [cmp, net/netip, slices, time, go4.org/netipx]
         blocks:
           list-mode: lax
-          files: ["**/ipam/blocks/*.go", "!$test"]
+          files: ["**/ipam/internal/blocks/*.go", "!$test"]
           deny:
             - {pkg: context, desc: "these are pure: maps in, maps out"}
             - {pkg: sync, desc: "these are pure: maps in, maps out"}
@@ -230,12 +230,12 @@ linters:
             - {pkg: github.com/weftnet/weft/ipam$, desc: ipam imports its sub-packages and not the other way round}
         dhcp-only-in-leases:
           list-mode: lax
-          files: ["**/ipam/claims/*.go", "**/ipam/divided/*.go", "**/ipam/history/*.go"]
+          files: ["**/ipam/internal/etcdclaims/*.go", "**/ipam/internal/divided/*.go", "**/ipam/history/*.go"]
           deny:
             - {pkg: github.com/weftnet/weft/internal/dhcp, desc: only ipam/leases contacts DHCP servers}
         pool-configuration:
           list-mode: lax
-          files: ["**/ipam/networks/*.go", "!$test"]
+          files: ["**/ipam/internal/poolconfig/*.go", "!$test"]
           deny:
             - {pkg: context, desc: "these are pure: requests in, configuration out"}
             - {pkg: sync, desc: the caller locks the configuration}
@@ -247,7 +247,7 @@ linters:
             - {pkg: github.com/weftnet/weft/internal/store, desc: "these are pure: text in, values out"}
         backends:
           list-mode: lax
-          files: ["**/driver/mode/*.go", "**/driver/conflict/*.go", "**/driver/gateway/*.go", "**/driver/lease/*.go", "**/driver/unclaimed/*.go", "!$test"]
+          files: ["**/driver/mode/*.go", "**/driver/conflict/*.go", "**/driver/internal/gateway/*.go", "**/driver/lease/*.go", "**/driver/internal/unclaimed/*.go", "!$test"]
           deny:
             - {pkg: github.com/weftnet/weft/internal/store, desc: "these are pure: records in, values out"}
             - {pkg: github.com/weftnet/weft/internal/plugin, desc: "these are pure: records in, values out"}
@@ -256,7 +256,7 @@ linters:
             - {pkg: time, desc: "these are pure: no I/O, no lock, no clock"}
         requests:
           list-mode: lax
-          files: ["**/driver/request/*.go", "**/driver/status/*.go", "!$test"]
+          files: ["**/driver/internal/request/*.go", "**/driver/status/*.go", "!$test"]
           deny:
             - {pkg: context, desc: "these translate values: no I/O, no lock"}
             - {pkg: sync, desc: "these translate values: no I/O, no lock"}

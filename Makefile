@@ -220,7 +220,7 @@ released: deps ## write the stored state of COMMIT=HEAD to build/released, as in
 
 soak: deps-all plugin ## run the endurance tests: long cluster outages, 200 hosts, a large swarm
 	WEFT_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'Gossip|Scale' ./internal/cluster/gossip
-	WEFT_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'Divided(Calls|Large)|UnderRandomFailures' ./ipam ./ipam/blocks
+	WEFT_SOAK=1 $(GO) test -count=1 -timeout 30m -v -run 'Divided(Calls|Large)|UnderRandomFailures' ./ipam ./ipam/internal/blocks
 	WEFT_SOAK=1 CGO_ENABLED=1 $(GO) test -race -tags=e2e,nosystemd,grpcnotrace -count=1 -timeout 30m -v -run 'Frozen|AcrossKills' ./e2e/daemon
 	hack/tier.sh soak >build/soak.txt
 	WEFT_SOAK=1 ENGINE=$(ENGINE) $(GO) test -tags=e2e,nosystemd,grpcnotrace -count=1 -timeout 150m -v \
@@ -276,7 +276,7 @@ cytoscape: ## fetch the page's graph library from npm and compare it with the co
 		printf '\n--- %s, in Cytoscape.js\n\n' "$${part%@*}"
 		tar -xzOf "$$(npm pack --silent $$part)" --wildcards 'package/LICENSE*'
 	done >>files/cytoscape.LICENSE.txt
-	sha256sum -c ../../cmd/weft/internal/inspect/page/cytoscape.sha256
+	sha256sum -c ../../cmd/weft/internal/daemon/page/cytoscape.sha256
 
 bench: root deps-all plugin ## measure the main figures, and fail if one misses its limit twice; BENCH=connect runs one benchmark
 	mkdir -p build/bench

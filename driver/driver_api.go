@@ -7,7 +7,7 @@ import (
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
-	"github.com/weftnet/weft/driver/request"
+	"github.com/weftnet/weft/driver/internal/request"
 	"github.com/weftnet/weft/internal/plugin"
 )
 

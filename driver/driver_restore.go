@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weftnet/weft/driver/internal/unclaimed"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/driver/unclaimed"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
 )

@@ -8,10 +8,10 @@ import (
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
+	"github.com/weftnet/weft/driver/internal/request"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
 )

@@ -6,8 +6,8 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/weftnet/weft/driver/internal/request"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
 )

@@ -8,10 +8,10 @@ import (
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
-	"github.com/weftnet/weft/driver/gateway"
-	"github.com/weftnet/weft/driver/parent"
+	"github.com/weftnet/weft/driver/internal/gateway"
+	"github.com/weftnet/weft/driver/internal/parent"
+	"github.com/weftnet/weft/driver/internal/request"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/internal/plugin"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weftnet/weft/driver/internal/parent"
 	"github.com/weftnet/weft/driver/internal/savedports"
-	"github.com/weftnet/weft/driver/parent"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/handover"

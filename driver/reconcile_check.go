@@ -3,7 +3,7 @@ package driver
 import (
 	"context"
 
-	"github.com/weftnet/weft/driver/unclaimed"
+	"github.com/weftnet/weft/driver/internal/unclaimed"
 	"github.com/weftnet/weft/internal/datapath"
 )
 

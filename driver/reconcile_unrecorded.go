@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/weftnet/weft/driver/internal/unclaimed"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/driver/unclaimed"
 	"github.com/weftnet/weft/internal/datapath"
 )
 

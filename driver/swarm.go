@@ -10,9 +10,9 @@ import (
 
 	wire "github.com/docker/go-plugins-helpers/network"
 
+	"github.com/weftnet/weft/driver/internal/request"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/driver/request"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/swarm"
 )

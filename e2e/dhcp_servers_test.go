@@ -15,7 +15,7 @@ import (
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/dhcp/dhcptest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 // dhcpSetup is a row of the table of servers in docs/addresses.md.
@@ -224,7 +224,7 @@ func (s *dhcpSite) awaitRenewal(t *testing.T, name string, servers []*dhcptest.S
 	}
 	socket := filepath.Join(s.e.State(t), "admin.sock")
 	waittest.For(t, "weft accepts the renewal for "+name, func() error {
-		var status struct{ Pools []report.Pool }
+		var status struct{ Pools []poolstatus.Pool }
 		if err := admin.Get(t.Context(), socket, admin.PathStatus, &status); err != nil {
 			return err
 		}

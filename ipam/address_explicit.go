@@ -10,9 +10,9 @@ import (
 	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/swarm"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/claims"
-	"github.com/weftnet/weft/ipam/divided"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/divided"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
 )
 
 // assignExplicit assigns the requested address, and reports whether it was assigned before.
@@ -48,7 +48,7 @@ func (i *IPAM) assignExplicit(ctx context.Context, p *pool, r addressRequest) (a
 func (p *pool) refuseAfterWrite(r addressRequest, answer error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var held *claims.HeldError
+	var held *etcdclaims.HeldError
 	if errors.As(answer, &held) {
 		return p.takenErrorLocked(r, held.Error())
 	}
@@ -83,7 +83,7 @@ func (p *pool) markExplicit(r addressRequest, shared, checkedSwarm bool) (explic
 	case b != nil && !b.queued:
 		return explicitMark{otherWrite: b}, nil
 	case b == nil && p.Taken(r.want) && !p.heldRemotelyLocked(r.want):
-		if p.Confirm(r.want) || shared || r.kind == book.Gateway && p.Router(r.want) {
+		if p.Confirm(r.want) || shared || r.kind == allocator.Gateway && p.Router(r.want) {
 			p.Assign(r.want, clock.Now())
 			return explicitMark{assigned: true}, nil
 		}
@@ -105,7 +105,7 @@ func (p *pool) refuseLocked(r addressRequest) error {
 		why = "is in use by the gateway"
 	}
 	if h, ok := p.claims.Other(r.want); ok {
-		why = (&claims.HeldError{Held: h}).Error()
+		why = (&etcdclaims.HeldError{Held: h}).Error()
 	}
 	return p.takenErrorLocked(r, why)
 }

@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -95,7 +95,7 @@ func (p *pool) reservedGateway(r addressRequest) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	name := p.ReservedFor(r.want)
-	if r.kind != book.Gateway || name == "" || p.Taken(r.want) {
+	if r.kind != allocator.Gateway || name == "" || p.Taken(r.want) {
 		return nil
 	}
 	return fmt.Errorf("gateway %s of pool %s is reserved for %s; choose another --gateway, or another address in --ipam-opt reserve.%s=",
@@ -127,7 +127,7 @@ func (i *IPAM) agreedGateway(ctx context.Context, p *pool, want netip.Addr) (net
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if !p.Taken(tp.Gateway) {
-			p.claims.Wrote(tp.Gateway, book.Gateway, 0, nil)
+			p.claims.Wrote(tp.Gateway, allocator.Gateway, 0, nil)
 		}
 	}
 	return tp.Gateway, nil
@@ -136,7 +136,7 @@ func (i *IPAM) agreedGateway(ctx context.Context, p *pool, want netip.Addr) (net
 // nextLocked returns the next address to assign; p.mu is held. has means that the address is the network's existing
 // gateway.
 func (p *pool) nextLocked(r addressRequest, now time.Time) (a netip.Addr, has, ok bool) {
-	if gw := p.Gateway(r.id.Sub); r.kind == book.Gateway && gw.IsValid() && p.busy[gw] == nil {
+	if gw := p.Gateway(r.id.Sub); r.kind == allocator.Gateway && gw.IsValid() && p.busy[gw] == nil {
 		if p.Global() || p.adopted && !p.Shared() || len(p.Ranges()) > 1 {
 			return gw, true, true
 		}

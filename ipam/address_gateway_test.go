@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/disk"
+	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -26,8 +26,8 @@ func TestLoadRestoresGatewayOwnersAndDropsUnusedGateways(t *testing.T) {
 			h := newTestHost(t)
 			for _, r := range []store.Record{
 				{Key: poolPrefix + key.String(), Value: []byte(`{"Version":1,"SubPool":"10.1.0.64/26",` + c.record + `}`)},
-				{Key: disk.AddressKey(key, netip.MustParseAddr("10.1.0.1")), Value: []byte(`{"Version":1,"Kind":"gateway"}`)},
-				{Key: disk.AddressKey(key, netip.MustParseAddr("10.1.0.2")), Value: []byte(`{"Version":1,"Kind":"gateway"}`)},
+				{Key: records.AddressKey(key, netip.MustParseAddr("10.1.0.1")), Value: []byte(`{"Version":1,"Kind":"gateway"}`)},
+				{Key: records.AddressKey(key, netip.MustParseAddr("10.1.0.2")), Value: []byte(`{"Version":1,"Kind":"gateway"}`)},
 			} {
 				if err := h.bolt.Set(t.Context(), r.Key, r.Value); err != nil {
 					t.Fatal(err)

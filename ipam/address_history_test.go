@@ -141,7 +141,7 @@ func TestHistoryAdoptsAddressesAssignedWhileItWasOff(t *testing.T) {
 func TestHistoryNeedsNoExtraDiskWrite(t *testing.T) {
 	h := newTestHost(t)
 	id := h.do("pool local 10.1.0.0/24")
-	f := &faulty{records: h.store, at: -1}
+	f := &faulty{recordStore: h.store, at: -1}
 	h.store.Store = f
 	for _, line := range []string{"addr " + id, "free " + id + " 10.1.0.1"} {
 		f.n = 0
@@ -160,8 +160,8 @@ func TestHistoryStaysCorrectAfterDiskFaults(t *testing.T) {
 			h := newTestHost(t)
 			id := h.do("pool local 10.1.0.0/24")
 			var f *faulty
-			h.wrap = func(r records) records {
-				f = &faulty{records: r, at: -1, mode: mode}
+			h.wrap = func(r recordStore) recordStore {
+				f = &faulty{recordStore: r, at: -1, mode: mode}
 				return f
 			}
 			h.restart()
@@ -211,13 +211,13 @@ func TestHistoryStaysCorrectAfterDiskFaults(t *testing.T) {
 
 // counted is a store that counts batches.
 type counted struct {
-	records
+	recordStore
 	n atomic.Int32
 }
 
 func (s *counted) Write(ctx context.Context, b store.Batch) (uint64, error) {
 	s.n.Add(1)
-	return s.records.Write(ctx, b)
+	return s.recordStore.Write(ctx, b)
 }
 
 // The history writes the endpoints of several addresses together, because the next request waits for each commit. In
@@ -233,8 +233,8 @@ func TestHistoryWriterBatchesEndpointUpdates(t *testing.T) {
 			h.do("addr " + id)
 		}
 		var s *counted
-		h.wrap = func(r records) records {
-			s = &counted{records: r}
+		h.wrap = func(r recordStore) recordStore {
+			s = &counted{recordStore: r}
 			return s
 		}
 		h.restart()

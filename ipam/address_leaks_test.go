@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/disk"
+	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -34,12 +34,12 @@ func newStranded(t *testing.T) (h *testHost, id string) {
 
 // onDelete runs a function after each address that is freed.
 type onDelete struct {
-	records
+	recordStore
 	do func(key string)
 }
 
 func (s onDelete) Write(ctx context.Context, b store.Batch) (uint64, error) {
-	rev, err := s.records.Write(ctx, b)
+	rev, err := s.recordStore.Write(ctx, b)
 	for _, key := range b.Delete {
 		s.do(key)
 	}
@@ -54,7 +54,7 @@ func TestStrandedSweepSparesReassignedAddress(t *testing.T) {
 		good, h2, last := h.store, h, netip.MustParseAddr("10.1.0.6")
 		key := space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.1.0.0/29")}
 		h.store.Store = onDelete{good, func(k string) {
-			if k != disk.AddressKey(key, netip.MustParseAddr("10.1.0.1")) {
+			if k != records.AddressKey(key, netip.MustParseAddr("10.1.0.1")) {
 				return
 			}
 			h2.do("free " + id + " " + last.String())
@@ -111,7 +111,7 @@ func TestClockJumpDoesNotStrandAddresses(t *testing.T) {
 func TestFailedStrandedReleaseReportsFreedAddresses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, _ := newStranded(t)
-		h.store.Store = &faulty{records: h.store, at: 1, mode: "fail"}
+		h.store.Store = &faulty{recordStore: h.store, at: 1, mode: "fail"}
 		_, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true})
 		if err == nil || !strings.Contains(err.Error(), "free again: 10.1.0.1 before that") {
 			t.Error(err)

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -66,7 +66,7 @@ func (i *IPAM) queueRelease(p *pool, a netip.Addr, b *busy) {
 
 // finishRelease frees a busy address whose record is deleted. It returns the name that the address is bound to, and the
 // bindings that have ended.
-func (p *pool) finishRelease(a netip.Addr, b *busy, clientKey string, now time.Time) (name string, lost []book.Binding) {
+func (p *pool) finishRelease(a netip.Addr, b *busy, clientKey string, now time.Time) (name string, lost []allocator.Binding) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	close(b.done)

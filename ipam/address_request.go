@@ -14,14 +14,14 @@ import (
 	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/generatedname"
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/claims"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
 	"github.com/weftnet/weft/ipam/internal/pins"
 	"github.com/weftnet/weft/ipam/space"
 )
 
 // errPoolGone means that the pool was released after the request had found it.
-var errPoolGone = claims.ErrPoolGone
+var errPoolGone = etcdclaims.ErrPoolGone
 
 // errLostRace means that another request has just taken the address that was bound to or reserved for a name.
 var errLostRace = errors.New("the address was given to somebody else meanwhile")
@@ -30,9 +30,9 @@ var errLostRace = errors.New("the address was given to somebody else meanwhile")
 type addressRequest struct {
 	id       space.ID
 	want     netip.Addr // the requested address; if zero, weft chooses one
-	kind     book.Kind
-	name     string       // container name to keep the address for; "" for none
-	previous book.Binding // the name's binding before this request
+	kind     allocator.Kind
+	name     string            // container name to keep the address for; "" for none
+	previous allocator.Binding // the name's binding before this request
 	// former is the address that the name had in a removed network, if that address is free. boundToOthers has the
 	// former addresses of other names, which are chosen only if no other address is free.
 	former        netip.Addr
@@ -51,7 +51,7 @@ type addressRequest struct {
 	blocks interface {
 		Owns(netip.Addr) bool
 		After(netip.Addr) netip.Addr
-		Assigns(netip.Addr, book.Kind) bool
+		Assigns(netip.Addr, allocator.Kind) bool
 	}
 	preferred []netipx.IPRange // the blocks that are used up first
 	// static reports whether an address is held for --ip, and so is never chosen. It is nil without an address server.
@@ -85,9 +85,9 @@ func (r addressRequest) isPinned(a netip.Addr) bool {
 }
 
 // search returns the addresses that may be chosen for the request.
-func (r addressRequest) search() book.Search {
+func (r addressRequest) search() allocator.Search {
 	first, last := r.id.Auto()
-	s := book.Search{First: first, Last: last, Skip: r.isRemote, Lowest: r.kind == book.Gateway, Again: r.kind == book.Auto && r.name == ""}
+	s := allocator.Search{First: first, Last: last, Skip: r.isRemote, Lowest: r.kind == allocator.Gateway, Again: r.kind == allocator.Auto && r.name == ""}
 	if len(r.boundToOthers) > 0 {
 		s.Skip = func(a netip.Addr) bool { return r.boundToOthers[a] || r.isRemote(a) }
 	}
@@ -124,7 +124,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 	for range maxConflicts {
 		var a netip.Prefix
 		var reserved bool
-		if a, p, reserved, err = i.grant(ctx, p, r); err != nil || r.kind == book.Gateway || r.id.Global() {
+		if a, p, reserved, err = i.grant(ctx, p, r); err != nil || r.kind == allocator.Gateway || r.id.Global() {
 			return a, p, err
 		}
 		if err = i.checkConflict(ctx, p, r, a.Addr()); err == nil {
@@ -171,7 +171,7 @@ func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Pr
 	if err := i.ensureLoaded(ctx, r.id.Pool); err != nil {
 		return netip.Prefix{}, nil, false, fmt.Errorf("address in pool %s of space %s: %w", r.id.Prefix, r.id.SpaceTitle(), err)
 	}
-	if r.kind != book.Gateway && !r.id.Global() {
+	if r.kind != allocator.Gateway && !r.id.Global() {
 		r.remote = i.networksOf(r.id.Tenant()).Elsewhere(r.id.Prefix)
 		r.pinned = i.pins.In(r.id.Pool)
 	}
@@ -192,7 +192,7 @@ func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Pr
 		if err == nil {
 			return p.With(a), p, reserved, nil
 		}
-		if !errors.Is(err, errPoolGone) && !errors.Is(err, claims.ErrOtherGateway) && !errors.Is(err, errLostRace) {
+		if !errors.Is(err, errPoolGone) && !errors.Is(err, etcdclaims.ErrOtherGateway) && !errors.Is(err, errLostRace) {
 			return netip.Prefix{}, nil, false, err
 		}
 	}
@@ -201,14 +201,14 @@ func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Pr
 
 // pick assigns the gateway, the requested address or the next free one, and binds it to the container's name.
 func (i *IPAM) pick(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
-	if r.kind != book.Gateway {
+	if r.kind != allocator.Gateway {
 		if reserved, err = i.applyName(ctx, p, &r); err != nil {
 			return a, false, err
 		}
 	}
 	again := false
 	switch a = r.want; {
-	case r.kind == book.Gateway:
+	case r.kind == allocator.Gateway:
 		a, again, err = i.assignGateway(ctx, p, r)
 	case a.IsValid():
 		again, err = i.assignExplicit(ctx, p, r)
@@ -216,7 +216,7 @@ func (i *IPAM) pick(ctx context.Context, p *pool, r addressRequest) (a netip.Add
 		a, err = i.assignNext(ctx, p, r)
 	}
 	switch {
-	case r.kind == book.Named && errors.As(err, new(takenError)):
+	case r.kind == allocator.Named && errors.As(err, new(takenError)):
 		err = errLostRace
 	case err == nil && !again:
 		i.bind(ctx, p, a, r)
@@ -273,9 +273,9 @@ func (i *IPAM) assignNext(ctx context.Context, p *pool, r addressRequest) (netip
 type nextMark struct {
 	addr        netip.Addr
 	write       *busy
-	lost        []book.Binding // the bindings that ended to free addr
-	keep        time.Duration  // the pool's option keep
-	undoAdvance func()         // moves the allocator's cursor back; p.mu must be held
+	lost        []allocator.Binding // the bindings that ended to free addr
+	keep        time.Duration       // the pool's option keep
+	undoAdvance func()              // moves the allocator's cursor back; p.mu must be held
 
 	// If nothing was marked, one of these says why.
 	assigned           bool // the request has addr already
@@ -300,7 +300,7 @@ func (i *IPAM) markNext(p *pool, r addressRequest) (nextMark, error) {
 	if !ok && r.relist != nil {
 		return nextMark{needsRelist: true}, nil
 	}
-	var lost []book.Binding
+	var lost []allocator.Binding
 	if !ok {
 		a, lost, ok = p.OldestThrowaway(r.search())
 	}
@@ -317,7 +317,7 @@ func (i *IPAM) markNext(p *pool, r addressRequest) (nextMark, error) {
 		return nextMark{full: p.fullErrorLocked(r)}, nil
 	}
 	m := nextMark{addr: a, lost: lost, keep: p.Options.Keep, undoAdvance: func() {}}
-	if r.kind == book.Auto {
+	if r.kind == allocator.Auto {
 		m.undoAdvance = p.Advance(a)
 	}
 	p.Take(a)
@@ -325,14 +325,14 @@ func (i *IPAM) markNext(p *pool, r addressRequest) (nextMark, error) {
 	return m, nil
 }
 
-// oldestReusableLocked is like [book.Book.Oldest], but frees no address that a container expects back; p.mu is held. A
+// oldestReusableLocked is like [allocator.Book.Oldest], but frees no address that a container expects back; p.mu is held. A
 // swarm's task may take that of another slot: the swarm moves tasks when a node fails, and promises them no address of
 // a pool.
-func (p *pool) oldestReusableLocked(r addressRequest) (a netip.Addr, lost []book.Binding, ok bool) {
+func (p *pool) oldestReusableLocked(r addressRequest) (a netip.Addr, lost []allocator.Binding, ok bool) {
 	s := r.search()
 	skip := s.Skip
 	s.Skip = func(a netip.Addr) bool {
-		name := book.Unqualified(p.At(a).Name)
+		name := allocator.Unqualified(p.At(a).Name)
 		betweenSlots := task.MatchString(r.container) && slotName.MatchString(name)
 		return skip(a) || name != "" && !betweenSlots
 	}
@@ -361,10 +361,10 @@ func (i *IPAM) writeAddress(ctx context.Context, p *pool, a netip.Addr, r addres
 		b.queued = true
 		i.queueCleanup(cleanup{pool: p, addr: a, busy: b})
 	case err == nil, errors.Is(err, store.ErrExists):
-		if r.kind == book.Auto && err == nil {
+		if r.kind == allocator.Auto && err == nil {
 			p.Chose(a)
 		}
-		if r.kind == book.Gateway && err == nil {
+		if r.kind == allocator.Gateway && err == nil {
 			p.SetGateway(a, rev)
 		} else if err == nil {
 			p.Assign(a, clock.Now())

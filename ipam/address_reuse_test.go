@@ -14,22 +14,22 @@ import (
 	"github.com/docker/go-plugins-helpers/ipam"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/disk"
 	"github.com/weftnet/weft/ipam/history"
+	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/space"
 )
 
 // slowPut delays the first write of the record under a key.
 type slowPut struct {
-	records
+	recordStore
 	key  string
 	once sync.Once
 	came chan struct{} // a channel that is closed when the write has arrived
 	goes chan struct{} // a channel that the test closes to let the write continue
 }
 
-func newSlowPut(r records, key string) *slowPut {
-	return &slowPut{records: r, key: key, came: make(chan struct{}), goes: make(chan struct{})}
+func newSlowPut(r recordStore, key string) *slowPut {
+	return &slowPut{recordStore: r, key: key, came: make(chan struct{}), goes: make(chan struct{})}
 }
 
 func (s *slowPut) wait(key string) {
@@ -45,7 +45,7 @@ func (s *slowPut) Write(ctx context.Context, b store.Batch) (uint64, error) {
 	for _, r := range b.Set {
 		s.wait(r.Key)
 	}
-	return s.records.Write(ctx, b)
+	return s.recordStore.Write(ctx, b)
 }
 
 // If all free addresses of a pool are bound to names, an address that is just being assigned to its own name does not
@@ -62,7 +62,7 @@ func TestBoundAddressBeingWrittenIsNotGivenAway(t *testing.T) {
 		h.do("free " + id + " 10.1.0.2") // the address of container a is released first
 		h.do("free " + id + " 10.1.0.3")
 		key := space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.1.0.0/29")}
-		slow := newSlowPut(h.store, disk.AddressKey(key, netip.MustParseAddr("10.1.0.2")))
+		slow := newSlowPut(h.store, records.AddressKey(key, netip.MustParseAddr("10.1.0.2")))
 		h.store.Store = slow
 		first := make(chan string)
 		go func() { first <- h.addressFor(id, "a", "") }()
@@ -160,7 +160,7 @@ func TestOptionsFromOldRecordStayWhileAnyNetworkExists(t *testing.T) {
 	if err != nil || len(list) != 1 {
 		t.Fatal(list, err)
 	}
-	var rec disk.Pool
+	var rec records.Pool
 	if err := json.Unmarshal(list[0].Value, &rec); err != nil || len(rec.Gave) != 2 {
 		t.Fatal(rec, err)
 	}
@@ -187,7 +187,7 @@ func TestHistoryEndsEntryWhenAddressIsReassigned(t *testing.T) {
 	h.addressFor(id, "web", "10.1.0.9")
 	h.after(time.Minute)
 	good := h.store
-	h.store.Store = &faulty{records: good, at: 0, mode: "fail"}
+	h.store.Store = &faulty{recordStore: good, at: 0, mode: "fail"}
 	if got := h.do("free " + id + " 10.1.0.9"); !strings.HasPrefix(got, "error") {
 		t.Fatal(got)
 	}
@@ -206,7 +206,7 @@ func TestHistoryEndsEntryWhenAddressIsReassigned(t *testing.T) {
 
 // deleteCounter is a disk that counts deletions, and separately those without a deadline.
 type deleteCounter struct {
-	records
+	recordStore
 	deleted, noEndpoint int
 }
 
@@ -217,7 +217,7 @@ func (s *deleteCounter) Write(ctx context.Context, b store.Batch) (uint64, error
 			s.noEndpoint++
 		}
 	}
-	return s.records.Write(ctx, b)
+	return s.recordStore.Write(ctx, b)
 }
 
 // If a call assigns an address and then releases it, the release has its own deadline, because the call's deadline may
@@ -225,7 +225,7 @@ func (s *deleteCounter) Write(ctx context.Context, b store.Batch) (uint64, error
 func TestRollbackOfAddressHasItsOwnDeadline(t *testing.T) {
 	h := newTestHost(t)
 	id := h.do("pool local 10.1.0.0/24")
-	s := &deleteCounter{records: h.store}
+	s := &deleteCounter{recordStore: h.store}
 	h.store.Store = s
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -15,7 +15,7 @@ import (
 type authority interface {
 	// savePoolLocked creates or replaces the record of a pool. It may adapt the pool configuration to that of other hosts.
 	// The caller holds the changes lock.
-	savePoolLocked(ctx context.Context, t *networks.Terms, extra store.Batch) error
+	savePoolLocked(ctx context.Context, t *poolconfig.Terms, extra store.Batch) error
 	// allocate assigns an address. reserved means that the address is reserved for the container's name.
 	allocate(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error)
 	// put creates the record of an address. It returns store.ErrExists if another host has the
@@ -39,7 +39,7 @@ func (i *IPAM) authority(k space.Pool) authority {
 // local is the authority for pools of this host alone.
 type local struct{ *IPAM }
 
-func (d local) savePoolLocked(ctx context.Context, t *networks.Terms, extra store.Batch) error {
+func (d local) savePoolLocked(ctx context.Context, t *poolconfig.Terms, extra store.Batch) error {
 	return d.store.PutPool(ctx, t.Pool, t.Record(), extra)
 }
 

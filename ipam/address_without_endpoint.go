@@ -8,7 +8,7 @@ import (
 
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/swarm"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -18,7 +18,7 @@ const awaitEvery = 5 * time.Second
 
 // await starts the wait for the endpoint of an address that was just assigned.
 func (i *IPAM) await(p *pool, r addressRequest, a netip.Addr) {
-	if p.Global() || r.kind == book.Gateway {
+	if p.Global() || r.kind == allocator.Gateway {
 		return
 	}
 	p.mu.Lock()
@@ -137,7 +137,7 @@ func (i *IPAM) releaseUnused(ctx context.Context, p *pool, a netip.Addr, since t
 // crash are in weft's own records. freeStranded frees nothing in this process's first minutes, because an engine that
 // crashed releases its addresses itself when it starts, except in a swarm's networks.
 func (i *IPAM) freeStranded(ctx context.Context, p *pool, r *addressRequest) (freed []netip.Addr, err error) {
-	if i.now().Sub(i.started) < book.StrandedAfter {
+	if i.now().Sub(i.started) < allocator.StrandedAfter {
 		return nil, nil
 	}
 	list := i.stranded(p)
@@ -209,7 +209,7 @@ const (
 // Upstream: Docker 20.10.24, 28.5.2, 29.6.0: daemon/libnetwork/network.go, createEndpoint.
 func (i *IPAM) releaseSibling(ctx context.Context, r addressRequest, requestedAt time.Time) {
 	id, held := i.holder(r.id.Pool)
-	if i.led && swarm.IsNetwork(id) || r.kind == book.Gateway || r.id.Global() || !held && (r.id.DHCP() == "" || r.id.Prefix.Addr().Is4()) {
+	if i.led && swarm.IsNetwork(id) || r.kind == allocator.Gateway || r.id.Global() || !held && (r.id.DHCP() == "" || r.id.Prefix.Addr().Is4()) {
 		return
 	}
 	var p *pool

@@ -12,7 +12,7 @@ import (
 
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/slaac"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
@@ -107,7 +107,7 @@ func (i *IPAM) handlePoolRequest(ctx context.Context, r options.Request) (ipam.R
 	if p := i.pool(id.Pool); r.Prefix.IsValid() || r.V6 || r.Global() || p == nil || !p.routed {
 		return resp, nil
 	}
-	gateway, _, err := i.requestAddress(ctx, addressRequest{id: id, kind: book.Gateway})
+	gateway, _, err := i.requestAddress(ctx, addressRequest{id: id, kind: allocator.Gateway})
 	if err != nil {
 		_ = i.releasePool(ctx, id) // if the release fails, the cleanup loop retries it
 		return ipam.RequestPoolResponse{}, err
@@ -205,7 +205,7 @@ func (i *IPAM) RequestAddress(ctx context.Context, req ipam.RequestAddressReques
 	if errors.Is(err, errUsePlaceholder) {
 		return ipam.RequestAddressResponse{Address: placeholderFor(r.id.Pool).String(), Data: map[string]string{}}, nil
 	}
-	if err == nil && ctx.Err() != nil && r.kind != book.Gateway && !r.id.Global() {
+	if err == nil && ctx.Err() != nil && r.kind != allocator.Gateway && !r.id.Global() {
 		// The engine has already given up on this call, and will not release the address. Gateways and swarm addresses
 		// are exempt, because the engine requests the same address again.
 		err = errors.Join(ctx.Err(), i.undoAssign(ctx, r.id, a.Addr()))
@@ -214,7 +214,7 @@ func (i *IPAM) RequestAddress(ctx context.Context, req ipam.RequestAddressReques
 		i.releaseSibling(ctx, r, requestedAt)
 		return ipam.RequestAddressResponse{}, i.withHolder(err, r)
 	}
-	if r.kind == book.Auto { // the engine also requests gateways and auxiliary addresses before it creates the network
+	if r.kind == allocator.Auto { // the engine also requests gateways and auxiliary addresses before it creates the network
 		p.endWait()
 	}
 	i.await(p, r, a.Addr())
@@ -226,21 +226,21 @@ func parseAddressRequest(req ipam.RequestAddressRequest) (addressRequest, error)
 	if err != nil {
 		return addressRequest{}, err
 	}
-	r := addressRequest{id: id, kind: book.Auto}
+	r := addressRequest{id: id, kind: allocator.Auto}
 	if req.Address != "" {
 		if r.want, err = netip.ParseAddr(req.Address); err != nil {
 			return r, fmt.Errorf("address %q: not an IP address; write it as 10.0.0.5 or fd00:1::5", options.Clip(req.Address))
 		}
 		if _, chosen := req.Options[plugin.OptionChosen]; !chosen {
-			r.kind = book.Explicit
+			r.kind = allocator.Explicit
 		}
 	}
 	if req.Options[plugin.OptionRequestAddressType] == plugin.RequestAddressGateway {
-		r.kind = book.Gateway
+		r.kind = allocator.Gateway
 	} else if !id.Global() {
 		r.name = stableName(req.Options[plugin.OptionEndpointName])
 		r.container = strings.TrimPrefix(req.Options[plugin.OptionEndpointName], "/")
-		if book.CheckName(r.container) != nil {
+		if allocator.CheckName(r.container) != nil {
 			r.container = ""
 		}
 	}

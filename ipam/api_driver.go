@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/generatedname"
 	"github.com/weftnet/weft/internal/tenant"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
@@ -154,10 +154,10 @@ func (i *IPAM) NameOf(lan string, prefix netip.Prefix, a netip.Addr) string {
 	if l := p.leases.At(a); l != nil {
 		name = cmp.Or(name, leases.NameOf(l.Key))
 	}
-	if book.IsNumber(name) {
+	if allocator.IsNumber(name) {
 		return ""
 	}
-	return book.Unqualified(name)
+	return allocator.Unqualified(name)
 }
 
 // Chosen reports whether the subnet of a pool of this host, and the gateway, were chosen by weft or

@@ -6,26 +6,26 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/ipam/leases"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 // Status is the pool section of weft status. Its JSON form is stable.
 type Status struct {
-	Pools []report.Pool `json:"pools"`
+	Pools []poolstatus.Pool `json:"pools"`
 	// DHCP counts what happened to the leases of all pools, also of those that are gone.
 	DHCP leases.Counts `json:"dhcp"`
 	// Unreleased lists the removed networks that could not be released at their address server yet, with the reasons.
 	Unreleased []string `json:"unreleased,omitempty"`
 	// KeptNames has the addresses that names had in removed networks.
-	KeptNames []report.KeptName `json:"keptNames,omitempty"`
+	KeptNames []poolstatus.KeptName `json:"keptNames,omitempty"`
 	// Pins has the addresses of `weft address pin`.
-	Pins []report.Pin `json:"pins,omitempty"`
+	Pins []poolstatus.Pin `json:"pins,omitempty"`
 	// IdleLeases has the addresses that DHCP servers hold for stopped or removed containers.
-	IdleLeases []report.IdleLease `json:"idleLeases,omitempty"`
+	IdleLeases []poolstatus.IdleLease `json:"idleLeases,omitempty"`
 	// StaticRanges has the addresses of `weft address static`.
-	StaticRanges []report.StaticRange `json:"staticRanges,omitempty"`
+	StaticRanges []poolstatus.StaticRange `json:"staticRanges,omitempty"`
 	// DisplacedNames has the names whose address the user has given to another container.
-	DisplacedNames []report.DisplacedName `json:"displacedNames,omitempty"`
+	DisplacedNames []poolstatus.DisplacedName `json:"displacedNames,omitempty"`
 }
 
 // Status returns the pools in order of space and address.
@@ -34,7 +34,7 @@ func (i *IPAM) Status(ctx context.Context) Status {
 	slices.SortFunc(pools, func(a, b *pool) int {
 		return cmp.Or(-cmp.Compare(a.Space, b.Space), a.Prefix.Addr().Compare(b.Prefix.Addr()), a.Prefix.Bits()-b.Prefix.Bits())
 	})
-	s := Status{Pools: []report.Pool{}, DHCP: i.dhcp.Total(), Unreleased: i.stocks.Unreleased(), KeptNames: i.savedBindingsStatus(), Pins: i.pinsStatus()}
+	s := Status{Pools: []poolstatus.Pool{}, DHCP: i.dhcp.Total(), Unreleased: i.stocks.Unreleased(), KeptNames: i.savedBindingsStatus(), Pins: i.pinsStatus()}
 	s.IdleLeases = i.idleLeasesStatus()
 	s.StaticRanges = i.staticStatus()
 	s.DisplacedNames = i.displacedStatus()
@@ -47,7 +47,7 @@ func (i *IPAM) Status(ctx context.Context) Status {
 		}
 		p.mu.Lock()
 		lost := p.Expire(i.now())
-		st := report.Of(&p.Terms, p.Book, p.claims, p.leases)
+		st := poolstatus.Of(&p.Terms, p.Book, p.claims, p.leases)
 		if p.blocks != nil {
 			st.Blocks, st.Free = p.blocks.Report(p.Book)
 			st.OtherBlocks = p.blocks.OtherBlocks()

@@ -10,10 +10,10 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/claims"
-	"github.com/weftnet/weft/ipam/divided"
-	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/divided"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -222,7 +222,7 @@ func (i *IPAM) commandRelease(ctx context.Context, p *pool, o Order) (string, er
 		return "", fmt.Errorf("address %s of pool %s: %s has it; disconnect its container instead", o.Address, p.Prefix, holder)
 	case foreign && !o.Force:
 		return "", fmt.Errorf("address %s of pool %s %w; if that host will never return, repeat with --force",
-			o.Address, p.Prefix, &claims.HeldError{Held: other})
+			o.Address, p.Prefix, &etcdclaims.HeldError{Held: other})
 	case !foreign && !all && !o.Force:
 		return "", fmt.Errorf("pool %s: belongs to another driver's network, whose containers are unknown; if none has %s, repeat with --force",
 			p.Prefix, o.Address)
@@ -273,13 +273,13 @@ func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, err
 	p.mu.Lock()
 	name := o.Name
 	if name == "" {
-		name = cmp.Or(book.Unqualified(p.At(o.Address).Name), p.ReservedFor(o.Address))
+		name = cmp.Or(allocator.Unqualified(p.At(o.Address).Name), p.ReservedFor(o.Address))
 	}
 	_, added := p.Added[name]
 	_, option := p.Options.Reserved[name]
 	bindings := p.BindingsOf(name)
 	if o.Name == "" && len(bindings) > 1 {
-		bindings = slices.DeleteFunc(bindings, func(b book.Binding) bool { return b.Address != o.Address })
+		bindings = slices.DeleteFunc(bindings, func(b allocator.Binding) bool { return b.Address != o.Address })
 	}
 	a := cmp.Or(p.Added[name].Addr, p.Named(name).Address, o.Address)
 	static := p.isStaticLocked(a)
@@ -308,7 +308,7 @@ func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, err
 			p.mu.Unlock()
 		}
 	case static:
-		name = book.Number(a)
+		name = allocator.Number(a)
 	default:
 		return "", fmt.Errorf("address %s of pool %s is not kept for any container", o.Address, p.Prefix)
 	}
@@ -357,11 +357,11 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 			}
 		}
 		b := p.At(r.Addr)
-		b.Name = book.Unqualified(b.Name)
+		b.Name = allocator.Unqualified(b.Name)
 		other, foreign := p.claims.Other(r.Addr)
 		switch {
 		case foreign && b.Name != o.Name:
-			return fmt.Errorf("address %s of pool %s %w; choose another, or remove that container first", r.Addr, p.Prefix, &claims.HeldError{Held: other})
+			return fmt.Errorf("address %s of pool %s %w; choose another, or remove that container first", r.Addr, p.Prefix, &etcdclaims.HeldError{Held: other})
 		case p.Gateway(netip.Prefix{}) == r.Addr, p.Router(r.Addr), holder != "" && ofNetwork:
 			return fmt.Errorf("address %s of pool %s is %s of its network; choose another", r.Addr, p.Prefix, cmp.Or(holder, "the gateway"))
 		case p.pinned(r.Addr):
@@ -370,7 +370,7 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 			return fmt.Errorf("%s: has %s by the network's option reserve.%s; create the network again to change it", o.Name, option, o.Name)
 		case owner != "" && owner != o.Name:
 			return fmt.Errorf("address %s of pool %s is reserved for %s; run `weft address forget %s` first", r.Addr, p.Prefix, owner, owner)
-		case p.Taken(r.Addr) && b.Name != "" && b.Name != o.Name && !book.IsNumber(b.Name):
+		case p.Taken(r.Addr) && b.Name != "" && b.Name != o.Name && !allocator.IsNumber(b.Name):
 			return fmt.Errorf("address %s of pool %s is in use by %s; remove that container first", r.Addr, p.Prefix, b.Name)
 		}
 		m[o.Name] = r
@@ -423,11 +423,11 @@ func (i *IPAM) putReserved(ctx context.Context, p *pool, change func(map[string]
 }
 
 // draftReserved returns a copy of the pool's configuration with changed reservations.
-func (p *pool) draftReserved(change func(map[string]options.Reservation) error) (networks.Terms, error) {
+func (p *pool) draftReserved(change func(map[string]options.Reservation) error) (poolconfig.Terms, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
-		return networks.Terms{}, errPoolGone
+		return poolconfig.Terms{}, errPoolGone
 	}
 	next := p.Draft()
 	if next.Added == nil {
@@ -438,7 +438,7 @@ func (p *pool) draftReserved(change func(map[string]options.Reservation) error) 
 }
 
 // applyReserved adopts reservations that have been written, and returns the bindings that they end.
-func (p *pool) applyReserved(added map[string]options.Reservation) []book.Binding {
+func (p *pool) applyReserved(added map[string]options.Reservation) []allocator.Binding {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.unsure = false

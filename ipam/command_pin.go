@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/pins"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -149,13 +149,13 @@ func (i *IPAM) endPins(ctx context.Context, list []pins.Pin) (string, error) {
 func (p *pool) heldForExplicit(a netip.Addr) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return book.IsNumber(p.At(a).Name)
+	return allocator.IsNumber(p.At(a).Name)
 }
 
 // pinsStatus lists the pinned addresses.
-func (i *IPAM) pinsStatus() (list []report.Pin) {
+func (i *IPAM) pinsStatus() (list []poolstatus.Pin) {
 	for _, p := range i.pins.List() {
-		list = append(list, report.Pin{Name: p.Name, Address: p.Address, Pool: p.Pool.Prefix.String(), Space: p.Pool.SpaceName(), Manual: p.Manual})
+		list = append(list, poolstatus.Pin{Name: p.Name, Address: p.Address, Pool: p.Pool.Prefix.String(), Space: p.Pool.SpaceName(), Manual: p.Manual})
 	}
 	return list
 }

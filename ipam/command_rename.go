@@ -11,7 +11,7 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/internal/savedbindings"
 	"github.com/weftnet/weft/ipam/leases"
@@ -23,7 +23,7 @@ import (
 // has something, the second loses its own. needsRestart means that the second name's container runs with such an
 // address. A call that has failed may be repeated.
 func (i *IPAM) Rename(ctx context.Context, from, to string) (needsRestart bool, err error) {
-	if err := cmp.Or(i.ready(), book.CheckName(from), book.CheckName(to)); err != nil {
+	if err := cmp.Or(i.ready(), allocator.CheckName(from), allocator.CheckName(to)); err != nil {
 		return false, err
 	}
 	if from == to {
@@ -247,7 +247,7 @@ func (i *IPAM) renameLocked(ctx context.Context, p *pool, from, to string, batch
 		return nil
 	}
 	bindings := p.BindingsOf(from)
-	isBusy := func(b book.Binding) bool { return p.busy[b.Address] != nil }
+	isBusy := func(b allocator.Binding) bool { return p.busy[b.Address] != nil }
 	if slices.ContainsFunc(bindings, isBusy) || len(p.BindingsOf(to)) > 0 {
 		return fmt.Errorf("pool %s: the container is starting or stopping", p.Prefix)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/leases"
@@ -30,7 +30,7 @@ func (i *IPAM) beginLeaseRequest(ctx context.Context, p *pool, r addressRequest)
 	name := leases.NameOf(key)
 	q.rules = dhcprules.Request{
 		Client: key, Numbered: name == "", IP: r.want, Reserved: p.reservationOf(key).Addr,
-		EndpointFollows: r.kind == book.Explicit && i.onlyOwnDriver(p),
+		EndpointFollows: r.kind == allocator.Explicit && i.onlyOwnDriver(p),
 	}
 	q.static = i.staticRanges(ctx, p)
 	i.preferBoundStatic(ctx, q, m.bound)
@@ -56,9 +56,9 @@ func (i *IPAM) beginLeaseRequest(ctx context.Context, p *pool, r addressRequest)
 // clientMark is the result of [IPAM.markClient].
 type clientMark struct {
 	key        string
-	bound      netip.Addr     // the address of the name's binding or saved binding
-	bindsNames bool           // the pool's option keep is not 0
-	expired    []book.Binding // the bindings whose records are to be deleted
+	bound      netip.Addr          // the address of the name's binding or saved binding
+	bindsNames bool                // the pool's option keep is not 0
+	expired    []allocator.Binding // the bindings whose records are to be deleted
 }
 
 // markClient chooses the key of a request's client, and marks it as in use.

@@ -8,10 +8,10 @@ import (
 	"github.com/weftnet/weft/internal/generatedname"
 	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
 	"github.com/weftnet/weft/ipam/leases"
-	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -59,7 +59,7 @@ func shortOfTime(ctx context.Context) bool {
 // recorded on this host's disk.
 type dhcpServer struct{ local }
 
-func (s dhcpServer) savePoolLocked(ctx context.Context, t *networks.Terms, extra store.Batch) error {
+func (s dhcpServer) savePoolLocked(ctx context.Context, t *poolconfig.Terms, extra store.Batch) error {
 	if err := s.dhcp.Identify(ctx); err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func (s dhcpServer) savePoolLocked(ctx context.Context, t *networks.Terms, extra
 // allocate leases an address, unless the request is for a gateway. If the user chose no gateway, and no server
 // responded when the network was created, it queries the server again for the router.
 func (s dhcpServer) allocate(ctx context.Context, p *pool, r addressRequest) (netip.Addr, bool, error) {
-	if r.kind == book.Gateway {
+	if r.kind == allocator.Gateway {
 		if !r.want.IsValid() {
 			var err error
 			if r.want, err = s.router(ctx, p); err != nil {

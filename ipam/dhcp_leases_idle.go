@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/leases"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -160,10 +160,10 @@ func (i *IPAM) restoreIdle(ctx context.Context, p *pool, a netip.Addr) {
 const idleRequestTime = 4 * time.Second
 
 // idleLeasesStatus lists the addresses that servers hold for names without a running container.
-func (i *IPAM) idleLeasesStatus() (list []report.IdleLease) {
+func (i *IPAM) idleLeasesStatus() (list []poolstatus.IdleLease) {
 	for _, l := range i.idleLeases("") {
 		if l.holdsAddress() {
-			list = append(list, report.IdleLease{
+			list = append(list, poolstatus.IdleLease{
 				Name: l.name(), Address: l.Address, Link: l.from.DHCP(), Pool: l.from.Prefix.String(),
 				Expires: clock.Date(l.Lease.Granted.Add(l.Lease.Valid), i.now()),
 			})

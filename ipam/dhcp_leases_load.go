@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
 	"github.com/weftnet/weft/ipam/leases"
-	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -36,7 +36,7 @@ func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool, expli
 		}
 		p := pools[id.Pool]
 		if p == nil { // the process died while it released the pool
-			p = i.newPool(networks.New(id, options.Pool{}))
+			p = i.newPool(poolconfig.New(id, options.Pool{}))
 			i.stray[id.Pool] = p.leases
 		}
 		for _, l := range list {

@@ -242,8 +242,8 @@ type dhcpHost struct {
 func newDHCPHost(tb testing.TB, options map[string]string) *dhcpHost {
 	tb.Helper()
 	l := &dhcpHost{testHost: newFrozenHost(tb)}
-	l.wrap = func(r records) records {
-		l.f = &faulty{records: r, at: -1, mode: "fail"}
+	l.wrap = func(r recordStore) recordStore {
+		l.f = &faulty{recordStore: r, at: -1, mode: "fail"}
 		return l.f
 	}
 	l.server = &modelServer{leases: map[netip.Addr]serverLease{}, now: func() time.Time { return l.clock }}

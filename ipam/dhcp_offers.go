@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/leases"
 )
@@ -225,8 +225,8 @@ func (i *IPAM) recordLease(ctx context.Context, q *leaseRequest, got dhcp.Lease)
 // writeLeasedAddress writes the record of the address whose lease is held, and ends its busy state.
 func (i *IPAM) writeLeasedAddress(ctx context.Context, q *leaseRequest) error {
 	r := q.addressRequest
-	if r.kind == book.Auto && r.name != "" {
-		r.kind = book.Named
+	if r.kind == allocator.Auto && r.name != "" {
+		r.kind = allocator.Named
 	}
 	err := i.writeAddress(ctx, q.pool, q.held.Lease.Address.Addr(), r, q.busy, false)
 	q.busy = nil // on failure, the cleanup releases the lease

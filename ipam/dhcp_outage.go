@@ -12,7 +12,7 @@ import (
 
 	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/dhcp"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -66,7 +66,7 @@ func (i *IPAM) useFallback(ctx context.Context, q *leaseRequest, fallback netipx
 	if r.avoid.IsValid() {
 		r.name = "" // the name moves after the probe
 	} else if fallback.Contains(r.former) {
-		r.want, r.kind = r.former, book.Named
+		r.want, r.kind = r.former, allocator.Named
 	}
 	a, _, err := i.pick(ctx, p, r)
 	if err != nil && q.rules.LeaseOptional {

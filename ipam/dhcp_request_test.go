@@ -12,7 +12,7 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/supervise"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -54,7 +54,7 @@ func (l *dhcpHost) leaseSlowly(want netip.Addr, refusals ...time.Duration) error
 	ctx, cancel := context.WithTimeout(l.tb.Context(), 10*time.Second)
 	defer cancel()
 	p := l.only()
-	_, err := l.lease(ctx, p, addressRequest{id: space.ID{Pool: p.Pool}, name: "db", want: want, kind: book.Auto})
+	_, err := l.lease(ctx, p, addressRequest{id: space.ID{Pool: p.Pool}, name: "db", want: want, kind: allocator.Auto})
 	return err
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -207,11 +207,11 @@ func rangeText(r netipx.IPRange) string {
 	return r.String()
 }
 
-func (i *IPAM) staticStatus() (list []report.StaticRange) {
+func (i *IPAM) staticStatus() (list []poolstatus.StaticRange) {
 	all := i.static.All()
 	for _, link := range slices.Sorted(maps.Keys(all)) {
 		for _, r := range all[link] {
-			list = append(list, report.StaticRange{Link: link, Range: rangeText(r)})
+			list = append(list, poolstatus.StaticRange{Link: link, Range: rangeText(r)})
 		}
 	}
 	return list

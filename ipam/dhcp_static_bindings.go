@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/internal/savedbindings"
 	"github.com/weftnet/weft/ipam/space"
@@ -27,7 +27,7 @@ func (i *IPAM) preferBoundStatic(ctx context.Context, q *leaseRequest, bound net
 	fixed.rules.IP = bound
 	if !second && dhcprules.KeepsStatic(q.rules, i.readLAN(ctx, &fixed).Records, bound) {
 		q.rules.IP = bound
-		q.kind = book.Named
+		q.kind = allocator.Named
 	}
 }
 
@@ -53,10 +53,10 @@ func (i *IPAM) savedStaticOfFormerLinks(ctx context.Context, p *pool) (list []sa
 // binding, which a refused start must not do.
 func (i *IPAM) probeBeforeDisplacing(ctx context.Context, p *pool, r addressRequest) error {
 	p.mu.Lock()
-	owner := book.Unqualified(p.At(r.want).Name)
+	owner := allocator.Unqualified(p.At(r.want).Name)
 	taken := p.Taken(r.want)
 	p.mu.Unlock()
-	if taken || owner == "" || owner == r.name || r.kind != book.Explicit {
+	if taken || owner == "" || owner == r.name || r.kind != allocator.Explicit {
 		return nil
 	}
 	return i.checkConflict(ctx, p, r, r.want)
@@ -66,7 +66,7 @@ func (i *IPAM) probeBeforeDisplacing(ctx context.Context, p *pool, r addressRequ
 func (i *IPAM) staticHolder(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr) (string, bool) {
 	for _, p := range i.poolsOnLAN(lan, subnet) {
 		p.mu.Lock()
-		name := cmp.Or(book.Unqualified(p.At(a).Name), p.ReservedFor(a), a.String())
+		name := cmp.Or(allocator.Unqualified(p.At(a).Name), p.ReservedFor(a), a.String())
 		taken := p.Taken(a)
 		p.mu.Unlock()
 		if taken && p.DHCP() != "" && i.declaredStatic(ctx, p, a) {

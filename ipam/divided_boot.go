@@ -7,8 +7,8 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/divided"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/divided"
 )
 
 // The engine tries each start only once, so a host that boots first cannot wait until another host confirms its blocks.
@@ -27,7 +27,7 @@ func (p previousAddresses) Owns(a netip.Addr) bool {
 	return slices.Contains(p.sorted, a) && p.ledger.Owns(a)
 }
 
-func (p previousAddresses) Assigns(a netip.Addr, _ book.Kind) bool { return p.Owns(a) }
+func (p previousAddresses) Assigns(a netip.Addr, _ allocator.Kind) bool { return p.Owns(a) }
 
 func (p previousAddresses) After(a netip.Addr) netip.Addr {
 	if n := slices.IndexFunc(p.sorted, a.Less); n >= 0 {
@@ -57,7 +57,7 @@ func (p *pool) previousLocked(r addressRequest) []netip.Addr {
 // allocatePrevious assigns a container's previous address if the blocks cannot be compared with other hosts now. If ok
 // is false, the request has to wait for that comparison.
 func (d dividedSpace) allocatePrevious(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved, ok bool) {
-	if r.kind == book.Gateway || !p.blocks.ComparisonDue() {
+	if r.kind == allocator.Gateway || !p.blocks.ComparisonDue() {
 		return a, false, false
 	}
 	p.mu.Lock()
@@ -85,7 +85,7 @@ func (i *IPAM) servesOnlyOverlays(p *pool) bool {
 // compareBlocks compares the blocks with other hosts. provisional means that none has confirmed them, as err says, and
 // that the request may use this host's blocks all the same.
 func (d dividedSpace) compareBlocks(ctx context.Context, p *pool, r addressRequest) (provisional bool, err error) {
-	if r.kind == book.Gateway || !p.blocks.AwaitsConfirmation() || !d.servesOnlyOverlays(p) {
+	if r.kind == allocator.Gateway || !p.blocks.AwaitsConfirmation() || !d.servesOnlyOverlays(p) {
 		return false, p.blocks.Compare(ctx)
 	}
 	ctx, cancel := withResponseMargin(ctx) // leave time to record the address

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/weftnet/weft/ipam/blocks"
+	"github.com/weftnet/weft/ipam/internal/blocks"
 	"github.com/weftnet/weft/ipam/space"
 )
 

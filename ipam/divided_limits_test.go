@@ -16,7 +16,7 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/weftnet/weft/ipam/blocks"
+	"github.com/weftnet/weft/ipam/internal/blocks"
 	"github.com/weftnet/weft/ipam/space"
 )
 

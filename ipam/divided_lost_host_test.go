@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/weftnet/weft/ipam/blocks"
+	"github.com/weftnet/weft/ipam/internal/blocks"
 )
 
 const alphaAndBetaShare = `

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/weftnet/weft/ipam/blocks"
+	"github.com/weftnet/weft/ipam/internal/blocks"
 )
 
 // Hosts stop exchanging messages about networks that all of them have removed. A host that recreates such a network

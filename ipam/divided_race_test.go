@@ -24,7 +24,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/ipam/blocks"
+	"github.com/weftnet/weft/ipam/internal/blocks"
 )
 
 // Three hosts request and release addresses concurrently. No two hosts have the same address.

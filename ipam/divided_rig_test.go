@@ -196,7 +196,7 @@ func (l *lan) add(tb testing.TB, name string) *site {
 	dir := tb.TempDir()
 	s.testHost = &testHost{
 		tb: tb, path: filepath.Join(dir, "weft.db"), held: map[netip.Prefix][]string{}, name: name, hello: time.Second, minHosts: l.minHosts,
-		wrap: func(r records) records { return r },
+		wrap: func(r recordStore) recordStore { return r },
 		more: func(c *Config) {
 			var err error
 			if s.run, err = store.OpenBoot(filepath.Join(dir, "run.db"), fmt.Sprint(s.boot)); err != nil {

@@ -10,9 +10,9 @@ import (
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/divided"
-	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/divided"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -20,7 +20,7 @@ import (
 // assigns and records addresses as in a pool of its own.
 type dividedSpace struct{ local }
 
-func (d dividedSpace) savePoolLocked(ctx context.Context, t *networks.Terms, extra store.Batch) error {
+func (d dividedSpace) savePoolLocked(ctx context.Context, t *poolconfig.Terms, extra store.Batch) error {
 	if d.pool(t.Pool).open() {
 		return d.local.savePoolLocked(ctx, t, extra)
 	}
@@ -44,7 +44,7 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 	provisional, err := d.compareBlocks(ctx, p, r)
 	r.blocks = p.blocks
 	r.preferred = p.blocks.Preferred()
-	if bound := p.blocks.KeptElsewhere(); len(bound) > 0 && r.kind != book.Gateway {
+	if bound := p.blocks.KeptElsewhere(); len(bound) > 0 && r.kind != allocator.Gateway {
 		maps.Copy(bound, r.boundToOthers)
 		r.boundToOthers = bound
 	}
@@ -54,7 +54,7 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 	if err != nil {
 		return a, false, err
 	}
-	if r.kind == book.Gateway {
+	if r.kind == allocator.Gateway {
 		auto := !r.want.IsValid()
 		if r.want, err = p.blocks.Gateway(ctx, r.want); err != nil {
 			return a, false, err
@@ -85,7 +85,7 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 			return a, false, errLostRace // the address was bound to the name until just now
 		case errors.As(err, &other):
 			_, exists := d.holder(p.Pool) // containers request addresses only once the network exists
-			auxiliary := !exists && r.kind == book.Explicit && r.container == ""
+			auxiliary := !exists && r.kind == allocator.Explicit && r.container == ""
 			refused = d.get(ctx, p, r, other.Addr, auxiliary)
 			if auxiliary && errors.Is(refused, divided.ErrAuxiliary) {
 				r.blocks, refused = nil, nil // an auxiliary address stays with its owner, and no host assigns it
@@ -162,12 +162,12 @@ func obtainInRange(ctx context.Context, id space.ID, obtain func(context.Context
 }
 
 // get obtains a requested address from the host that owns it. The response may arrive after the container has failed to
-// start. So get first keeps the address under a placeholder name ([book.Number]), as if it had been assigned before.
+// start. So get first keeps the address under a placeholder name ([allocator.Number]), as if it had been assigned before.
 func (d dividedSpace) get(ctx context.Context, p *pool, r addressRequest, a netip.Addr, auxiliary bool) error {
-	name, keeps := book.Number(a), d.keepsExplicit(p, r) // p.mu is not held, because this calls the driver
+	name, keeps := allocator.Number(a), d.keepsExplicit(p, r) // p.mu is not held, because this calls the driver
 	p.mu.Lock()
 	if keeps = keeps && p.Binds(name, a) && p.At(a).Name == ""; keeps {
-		p.AdoptBinding(a, book.Binding{Name: name, Released: d.now()})
+		p.AdoptBinding(a, allocator.Binding{Name: name, Released: d.now()})
 	}
 	p.mu.Unlock()
 	err := p.blocks.Get(ctx, a, auxiliary)

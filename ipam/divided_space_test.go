@@ -15,7 +15,7 @@ import (
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 func TestDividedSpaceCoordinatesHostsWithoutEtcd(t *testing.T) {
@@ -381,7 +381,7 @@ func TestDividedTransferIsSentOnlyAfterDiskWrite(t *testing.T) {
 		l := &lan{minHosts: 32, hosts: map[string]*port{}, cut: map[string]bool{}}
 		var broken atomic.Bool
 		alpha, beta := l.add(t, "alpha"), l.add(t, "beta")
-		alpha.wrap = func(r records) records { return brokenLedger{r, &broken} }
+		alpha.wrap = func(r recordStore) recordStore { return brokenLedger{r, &broken} }
 		alpha.again()
 		all := []*site{alpha, beta}
 		play(t, l, all, div24, `
@@ -410,7 +410,7 @@ func TestDividedTransferIsSentOnlyAfterDiskWrite(t *testing.T) {
 
 // brokenLedger is a disk that fails to write ledgers.
 type brokenLedger struct {
-	records
+	recordStore
 	broken *atomic.Bool
 }
 
@@ -418,7 +418,7 @@ func (b brokenLedger) Write(ctx context.Context, w store.Batch) (uint64, error) 
 	if b.broken.Load() && len(w.Set) > 0 && strings.HasPrefix(w.Set[0].Key, ledgerKeys) {
 		return 0, errors.New("disk full")
 	}
-	return b.records.Write(ctx, w)
+	return b.recordStore.Write(ctx, w)
 }
 
 // A host that missed the response with its new addresses gets the same addresses again.
@@ -580,7 +580,7 @@ func TestDividedStatusShowsOwnBlocksAndFreeAddresses(t *testing.T) {
 				t.Errorf("%s shows %s, want %s", all[n].name, got, want)
 			}
 		}
-		if b, err := json.Marshal(report.Pool{Blocks: []string{}}); err != nil || !strings.Contains(string(b), `"blocks":[]`) {
+		if b, err := json.Marshal(poolstatus.Pool{Blocks: []string{}}); err != nil || !strings.Contains(string(b), `"blocks":[]`) {
 			t.Errorf("a host without a block shows %s, %v", b, err)
 		}
 	})

@@ -173,7 +173,7 @@ func TestDividedHostUsesBlockThatArrivesAfterSearch(t *testing.T) {
 
 // slowLedger is a disk that delays writes of ledgers until the test allows them.
 type slowLedger struct {
-	records
+	recordStore
 	may *atomic.Pointer[chan struct{}] // writes wait until the channel is closed, unless it is nil
 }
 
@@ -181,7 +181,7 @@ func (s slowLedger) Write(ctx context.Context, w store.Batch) (uint64, error) {
 	if may := s.may.Load(); may != nil && len(w.Set) > 0 && strings.HasPrefix(w.Set[0].Key, ledgerKeys) {
 		<-*may
 	}
-	return s.records.Write(ctx, w)
+	return s.recordStore.Write(ctx, w)
 }
 
 // Beta takes over from alpha and gamma. A delayed message from gamma shows addresses that beta did not know gamma had.
@@ -203,7 +203,7 @@ func TestDividedTakeoverIncludesBlocksLearnedLate(t *testing.T) {
 				l, all := newSites(t, 3)
 				beta, gamma := all[1], all[2]
 				var may atomic.Pointer[chan struct{}]
-				beta.wrap = func(r records) records { return slowLedger{r, &may} }
+				beta.wrap = func(r recordStore) recordStore { return slowLedger{r, &may} }
 				beta.again()
 				play(t, l, all, div24, `
 					alpha: pool local 10.44.0.0/24 space=blue -> P

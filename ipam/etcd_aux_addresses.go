@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/supervise"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -21,7 +21,7 @@ const (
 // mayBeAuxiliary reports whether a request may be for an --aux-address: containers request addresses only once the
 // network exists. If the engine has requested the pool again, it also requests each auxiliary address once more.
 func (c sharedSpace) mayBeAuxiliary(p *pool, r addressRequest) bool {
-	if r.kind != book.Explicit || r.container != "" {
+	if r.kind != allocator.Explicit || r.container != "" {
 		return false
 	}
 	if _, exists := c.holder(p.Pool); !exists {
@@ -48,10 +48,10 @@ func (c sharedSpace) claimAuxiliary(ctx context.Context, p *pool, r addressReque
 		p.mu.Lock()
 		h, _ := p.claims.Other(r.want)
 		p.mu.Unlock()
-		if h.Kind == book.Auxiliary {
+		if h.Kind == allocator.Auxiliary {
 			return r.want, false, nil
 		}
-		if h.Kind != book.Explicit || time.Since(start) >= c.auxWaitTime {
+		if h.Kind != allocator.Explicit || time.Since(start) >= c.auxWaitTime {
 			return a, false, err
 		}
 		if !supervise.Sleep(ctx, auxRetryEvery) {

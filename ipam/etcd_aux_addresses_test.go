@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/claims"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
 )
 
 const (
@@ -85,8 +85,8 @@ func (x *auxHosts) marked() {
 	x.t.Helper()
 	waittest.Until(x.t, "alpha's claim", func() bool {
 		r, err := x.all[0].shared.Get(x.t.Context(), "space/blue/addr/10.44.0.0/29/"+auxAddr)
-		h := claims.Decode(r)
-		return err == nil && h.Kind == book.Auxiliary && h.Name == "alpha"
+		h := etcdclaims.Decode(r)
+		return err == nil && h.Kind == allocator.Auxiliary && h.Name == "alpha"
 	})
 }
 

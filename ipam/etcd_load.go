@@ -10,9 +10,9 @@ import (
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/internal/clock"
-	"github.com/weftnet/weft/ipam/claims"
-	"github.com/weftnet/weft/ipam/disk"
-	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
+	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -58,7 +58,7 @@ func (i *IPAM) loadShared(ctx context.Context) error {
 
 // loadSpaceLocked adopts this host's pools in one space, or records the error in all.Unreadable. The caller holds the
 // changes lock.
-func (i *IPAM) loadSpaceLocked(all claims.View, name string) {
+func (i *IPAM) loadSpaceLocked(all etcdclaims.View, name string) {
 	pools := map[space.Pool]*pool{}
 	for prefix, tp := range all.Tables[name].Pools {
 		m, ok := tp.Hosts[i.shared.ID]
@@ -66,7 +66,7 @@ func (i *IPAM) loadSpaceLocked(all claims.View, name string) {
 			continue
 		}
 		k := space.Pool{Space: space.Shared(name), Prefix: prefix}
-		t, err := networks.Read(k, disk.Pool{SubPool: m.SubPool, Ranges: []netipx.IPRange{m.Range}, Options: tp.Options, Reserved: tp.Reserved})
+		t, err := poolconfig.Read(k, records.Pool{SubPool: m.SubPool, Ranges: []netipx.IPRange{m.Range}, Options: tp.Options, Reserved: tp.Reserved})
 		if err != nil {
 			all.Unreadable[name] = fmt.Errorf("pool %s of space %s: %w", prefix, space.Title(name), err)
 			return
@@ -139,7 +139,7 @@ func (i *IPAM) ensureLoadedOrDefer(ctx context.Context, k space.Pool, a netip.Ad
 
 // adoptClaimsLocked adopts the claims in a pool that was just found or joined; p.mu is held, or p is not shared with
 // other goroutines yet.
-func (p *pool) adoptClaimsLocked(addrs map[netip.Addr]claims.Held, since time.Time) {
+func (p *pool) adoptClaimsLocked(addrs map[netip.Addr]etcdclaims.Held, since time.Time) {
 	for a, h := range p.claims.Adopt(addrs) {
 		p.Assign(a, clock.FromDate(h.Created, since))
 		p.Await(a, since, "") // the process may have died before the address got its endpoint
@@ -150,13 +150,13 @@ func (p *pool) adoptClaimsLocked(addrs map[netip.Addr]claims.Held, since time.Ti
 // changes lock.
 func (i *IPAM) resumeLocked(ctx context.Context, in func(name string) bool) error {
 	for _, key := range i.shared.Owed() {
-		k, a, ok := claims.ParseKey(key)
+		k, a, ok := etcdclaims.ParseKey(key)
 		if ok && !in(k.SpaceName()) {
 			continue
 		}
 		p := i.pool(k)
 		if ok && !a.IsValid() && p == nil { // this host left the pool, but some of its claims are still there
-			p = i.newPool(networks.New(space.ID{Pool: k}, options.Pool{}))
+			p = i.newPool(poolconfig.New(space.ID{Pool: k}, options.Pool{}))
 			i.mu.Lock()
 			i.pools[k] = p
 			i.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/weftnet/weft/ipam/claims"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
 )
 
 // A pool is released before the failed release of one of its addresses is retried. No record of that release stays on
@@ -30,13 +30,13 @@ func TestPendingReleaseEndsWithPool(t *testing.T) {
 
 // beforeDelete is a disk that runs a function before it deletes a record.
 type beforeDelete struct {
-	records
+	recordStore
 	do func(key string)
 }
 
 func (s beforeDelete) Delete(ctx context.Context, key string) error {
 	s.do(key)
-	return s.records.Delete(ctx, key)
+	return s.recordStore.Delete(ctx, key)
 }
 
 // The plugin starts with two pending releases that had already reached etcd. While it handles the first, a container
@@ -62,12 +62,12 @@ func TestPendingReleaseSparesReassignedAddress(t *testing.T) {
 			}
 			assigned <- h.do("addr " + blue16 + " " + other)
 		}
-		h.wrap = func(r records) records { return beforeDelete{r, assignOther} }
+		h.wrap = func(r recordStore) recordStore { return beforeDelete{r, assignOther} }
 		h.restart()
 		a := strings.TrimSuffix(<-assigned, "/16")
 		synctest.Wait()
 		r, err := h.shared.Get(t.Context(), claimKeys+a)
-		if err != nil || claims.Decode(r).Name != "alpha" {
+		if err != nil || etcdclaims.Decode(r).Name != "alpha" {
 			t.Errorf("a container has %s, and its claim is %s, %v", a, r.Value, err)
 		}
 	})

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/claims"
-	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -27,15 +27,15 @@ const sharedTime = 7 * time.Second
 // sharedSpace is the authority for pools that the hosts of a cluster share.
 type sharedSpace struct{ *IPAM }
 
-func (c sharedSpace) savePoolLocked(ctx context.Context, t *networks.Terms, _ store.Batch) error {
+func (c sharedSpace) savePoolLocked(ctx context.Context, t *poolconfig.Terms, _ store.Batch) error {
 	id := t.IDs()[0]
-	want := claims.Terms{SubPool: id.Sub, Range: id.Range, Options: t.Options.Raw, Reserved: options.Texts(t.Added)}
-	return c.shared.Join(ctx, t.Pool, want, func(agreed *claims.TablePool) error { return t.Set(agreed.Options, agreed.Reserved) })
+	want := etcdclaims.Terms{SubPool: id.Sub, Range: id.Range, Options: t.Options.Raw, Reserved: options.Texts(t.Added)}
+	return c.shared.Join(ctx, t.Pool, want, func(agreed *etcdclaims.TablePool) error { return t.Set(agreed.Options, agreed.Reserved) })
 }
 
 // allocate assigns an address in a shared space. All hosts have the same gateway, whatever their ranges.
 func (c sharedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
-	if r.kind == book.Gateway {
+	if r.kind == allocator.Gateway {
 		r.id = space.ID{Pool: r.id.Pool}
 		if a, err = c.agreedGateway(ctx, p, r.want); err != nil || a.IsValid() {
 			return a, false, err
@@ -52,7 +52,7 @@ func (c sharedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (a
 }
 
 func (c sharedSpace) put(ctx context.Context, p *pool, a netip.Addr, r addressRequest, extra store.Batch) (uint64, error) {
-	g := claims.Grant{As: r.kind}
+	g := etcdclaims.Grant{As: r.kind}
 	p.mu.Lock()
 	if b := p.At(a); b.Name == r.name && !b.Released.IsZero() {
 		g.Kept = b.Rev

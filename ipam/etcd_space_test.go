@@ -25,11 +25,11 @@ import (
 	"github.com/weftnet/weft/internal/store/etcdtest"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/claims"
-	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
 	"github.com/weftnet/weft/ipam/options"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -65,7 +65,7 @@ func newLimitedHost(tb testing.TB, name string, s cluster, limit time.Duration) 
 	tb.Helper()
 	h := &testHost{
 		tb: tb, path: filepath.Join(tb.TempDir(), "weft.db"), held: map[netip.Prefix][]string{}, name: name, shared: s,
-		wrap: func(r records) records { return r }, limit: limit,
+		wrap: func(r recordStore) recordStore { return r }, limit: limit,
 	}
 	h.start()
 	tb.Cleanup(func() {
@@ -103,7 +103,7 @@ func expect(t *testing.T, all []*testHost, script string) {
 }
 
 // inEtcd returns the keys of all records in the cluster store.
-func inEtcd(tb testing.TB, s claims.Store) []string {
+func inEtcd(tb testing.TB, s etcdclaims.Store) []string {
 	tb.Helper()
 	var list []store.Record
 	waittest.For(tb, "list the records", func() (err error) { // List fails during a leader election
@@ -260,7 +260,7 @@ func TestSharedStatusCountsAddressesOfAllHosts(t *testing.T) {
 		beta: pool local 10.44.0.0/16 space=blue -> BLUE
 		beta: addr BLUE -> 10.44.0.2/16
 		beta: addr BLUE -> 10.44.0.3/16`)
-	want := report.Pool{
+	want := poolstatus.Pool{
 		ID: blue16 + ",10.44.1.0/24", Space: "blue", Pool: "10.44.0.0/16", SubPool: "10.44.1.0/24", Size: "259", Used: 1, UsedByAll: 4, Gateway: "10.44.0.1",
 	}
 	for range 2 { // the status is the same after a restart
@@ -352,7 +352,7 @@ func TestSharedConcurrentRequestsGetDistinctAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Explicitly requested addresses leave a record after their release; do not count those.
-	list = slices.DeleteFunc(list, func(r store.Record) bool { return claims.Decode(r).Kind == book.Kept })
+	list = slices.DeleteFunc(list, func(r store.Record) bool { return etcdclaims.Decode(r).Kind == allocator.Kept })
 	if n := len(list); n != len(owner)+2 { // the two extra records are the pool table and the gateway
 		t.Errorf("%d records in etcd for %d addresses", n, len(owner))
 	}
@@ -878,7 +878,7 @@ func TestDelayedEtcdWritesAreCleanedUp(t *testing.T) {
 	address := func(t *testing.T, a string) {
 		t.Helper()
 		ctx := short(t)
-		_, _, err := alpha.requestAddress(ctx, addressRequest{id: blue, want: netip.MustParseAddr(a), kind: book.Explicit})
+		_, _, err := alpha.requestAddress(ctx, addressRequest{id: blue, want: netip.MustParseAddr(a), kind: allocator.Explicit})
 		if !errors.Is(err, store.ErrUncertain) {
 			t.Fatal(err)
 		}
@@ -1038,9 +1038,9 @@ func TestSharedSpaceMatchesModelUnderCrashes(t *testing.T) {
 			if crash != "" {
 				s.failNext(crash)
 			}
-			k := book.Auto
+			k := allocator.Auto
 			if want.IsValid() {
-				k = book.Explicit
+				k = allocator.Explicit
 			}
 			name := rapid.SampledFrom([]string{"", "a", "b", "c"}).Draw(r, "name")
 			binding := bound[name]
@@ -1111,13 +1111,13 @@ func TestSharedSpaceMatchesModelUnderCrashes(t *testing.T) {
 			},
 			"restart": func(r *rapid.T) { all[host.Draw(r, "host")].restart() },
 			"": func(r *rapid.T) {
-				held, err := claims.NewHost("", "", shakes[0], nil).Held(t.Context(), id.Pool)
+				held, err := etcdclaims.NewHost("", "", shakes[0], nil).Held(t.Context(), id.Pool)
 				if err != nil {
 					r.Fatal(err)
 				}
 				used := 0
 				for _, h := range held {
-					if h.Kind != book.Kept {
+					if h.Kind != allocator.Kept {
 						used++
 					}
 				}
@@ -1151,7 +1151,7 @@ func TestStaleHostDoesNotRemoveBindingInUse(t *testing.T) {
 		alpha: addr BLUE for db -> 10.44.0.2/16
 		alpha: free BLUE 10.44.0.2 -> ok`)
 	id, _ := space.Parse(blue16)
-	binding, beta := book.Binding{Name: "db", Address: netip.MustParseAddr("10.44.0.2")}, all[1].IPAM.shared
+	binding, beta := allocator.Binding{Name: "db", Address: netip.MustParseAddr("10.44.0.2")}, all[1].IPAM.shared
 	h, err := beta.Get(t.Context(), id.Pool, binding.Address)
 	if err != nil || h.Owner != "db" {
 		t.Fatal(h, err)
@@ -1261,7 +1261,7 @@ func FuzzClaims(f *testing.F) {
 			t.Fatal(err)
 		}
 		k := space.Pool{Space: "space=blue", Prefix: netip.MustParsePrefix("10.44.0.0/30")}
-		p := i.newPool(networks.New(space.ID{Pool: k}, options.Pool{}))
+		p := i.newPool(poolconfig.New(space.ID{Pool: k}, options.Pool{}))
 		i.pools[k] = p
 		for n, key := range []string{"space/blue/addr/10.44.0.0/30/10.44.0.1", "space/blue/addr/10.44.0.0/30/10.44.0.2", "space/blue/pools"} {
 			value := claim

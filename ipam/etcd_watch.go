@@ -9,16 +9,16 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/claims"
-	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
 
 // follow keeps the view of the cluster up to date until ctx ends.
 func (i *IPAM) follow(ctx context.Context) error {
-	err := i.feed.Follow(ctx, claims.Keys, func(list []store.Record) { i.snapshot(ctx, list) }, i.event)
+	err := i.feed.Follow(ctx, etcdclaims.Keys, func(list []store.Record) { i.snapshot(ctx, list) }, i.event)
 	if ctx.Err() == nil {
 		return err
 	}
@@ -30,14 +30,14 @@ func (i *IPAM) snapshot(ctx context.Context, list []store.Record) {
 		i.log.WithError(err).Warn("the address spaces of the cluster cannot be read; the next request for one tries again")
 		return
 	}
-	all := claims.Read(list)
+	all := etcdclaims.Read(list)
 	for name, err := range all.Unreadable {
 		i.log.WithError(err).Warnf("address space %s cannot be read", name)
 	}
 	for _, p := range i.poolsWhere(space.Pool.Shared) {
 		p.watchRestarted(all.Held[p.Pool])
 		if _, ok := all.Tables[p.SpaceName()]; !ok && all.Unreadable[p.SpaceName()] == nil {
-			i.noteTable(p.SpaceName(), claims.Table{})
+			i.noteTable(p.SpaceName(), etcdclaims.Table{})
 		}
 	}
 	for name, t := range all.Tables {
@@ -51,14 +51,14 @@ func (i *IPAM) snapshot(ctx context.Context, list []store.Record) {
 }
 
 func (i *IPAM) event(e store.Event) {
-	k, a, ok := claims.ParseKey(e.Key)
+	k, a, ok := etcdclaims.ParseKey(e.Key)
 	if !ok {
 		return
 	}
 	if !a.IsValid() {
 		if e.Deleted {
-			i.noteTable(k.SpaceName(), claims.Table{})
-		} else if t, err := claims.DecodeTable(e.Record); err == nil {
+			i.noteTable(k.SpaceName(), etcdclaims.Table{})
+		} else if t, err := etcdclaims.DecodeTable(e.Record); err == nil {
 			i.noteTable(k.SpaceName(), t)
 		}
 		return
@@ -66,7 +66,7 @@ func (i *IPAM) event(e store.Event) {
 	p := i.pool(k)
 	if !p.open() {
 		if !e.Deleted {
-			h := claims.Decode(e.Record)
+			h := etcdclaims.Decode(e.Record)
 			i.undoLateWrite(k, h.Host, h.Nonce)
 		}
 		return
@@ -76,7 +76,7 @@ func (i *IPAM) event(e store.Event) {
 	if e.Deleted {
 		p.claims.Gone(a, e.Rev)
 	} else {
-		p.claims.Note(a, claims.Decode(e.Record))
+		p.claims.Note(a, etcdclaims.Decode(e.Record))
 	}
 }
 
@@ -90,14 +90,14 @@ func (i *IPAM) relist(ctx context.Context, p *pool) error {
 }
 
 // refresh applies all claims of a pool from a listing, which may be outdated by now.
-func (p *pool) refresh(held map[netip.Addr]claims.Held) {
+func (p *pool) refresh(held map[netip.Addr]etcdclaims.Held) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.claims.Refresh(held)
 }
 
 // watchRestarted applies the listing with which a new watch begins.
-func (p *pool) watchRestarted(held map[netip.Addr]claims.Held) {
+func (p *pool) watchRestarted(held map[netip.Addr]etcdclaims.Held) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.claims.WatchRestarted()
@@ -117,12 +117,12 @@ func (p owner) Check(a netip.Addr) { p.in.queueCleanup(cleanup{pool: p.pool, add
 
 func (p owner) Stray(a netip.Addr) { p.in.queueCleanup(p.strayLocked(a)) }
 
-func (p owner) Lost(a netip.Addr, h claims.Held) {
-	p.in.log.WithField("pool", p.Prefix.String()).Warnf("address %s %s, but a container of this host has it too", a, &claims.HeldError{Held: h})
+func (p owner) Lost(a netip.Addr, h etcdclaims.Held) {
+	p.in.log.WithField("pool", p.Prefix.String()).Warnf("address %s %s, but a container of this host has it too", a, &etcdclaims.HeldError{Held: h})
 }
 
 // noteTable applies a space's pool table from etcd to this host's pools.
-func (i *IPAM) noteTable(name string, t claims.Table) {
+func (i *IPAM) noteTable(name string, t etcdclaims.Table) {
 	for _, p := range i.poolsWhere(space.Pool.Shared) {
 		tp := t.Pools[p.Prefix]
 		switch {
@@ -142,14 +142,14 @@ func (i *IPAM) noteTable(name string, t claims.Table) {
 // comes from this host's own write of unknown outcome, the host leaves the pool once more.
 func (i *IPAM) undoLateWrite(k space.Pool, host, nonce string) {
 	if host == i.shared.ID && i.shared.Doubted(nonce) && !i.pool(k).open() {
-		p := i.newPool(networks.New(space.ID{Pool: k}, options.Pool{}))
+		p := i.newPool(poolconfig.New(space.ID{Pool: k}, options.Pool{}))
 		p.releasing = true
 		i.queueCleanup(cleanup{pool: p})
 	}
 }
 
 // noteAgreed applies the settings that the hosts agreed on.
-func (i *IPAM) noteAgreed(p *pool, t *claims.TablePool) {
+func (i *IPAM) noteAgreed(p *pool, t *etcdclaims.TablePool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if maps.Equal(p.Options.Raw, t.Options) && maps.Equal(options.Texts(p.Added), t.Reserved) {
@@ -200,19 +200,19 @@ func (i *IPAM) restoreRecord(ctx context.Context, c cleanup) error {
 	if b == nil {
 		return nil
 	}
-	g := claims.Grant{As: book.Explicit, Name: owner}
+	g := etcdclaims.Grant{As: allocator.Explicit, Name: owner}
 	if i.networksOf(p.Tenant()).Auxiliary(p.Prefix)[c.addr] {
-		g.As = book.Auxiliary
+		g.As = allocator.Auxiliary
 	}
 	rev, err := i.shared.Take(ctx, p.Pool, c.addr, g)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	close(b.done)
 	defer p.endWriteLocked(c.addr, b)
-	var held *claims.HeldError
+	var held *etcdclaims.HeldError
 	switch {
 	case err == nil:
-		p.claims.Wrote(c.addr, book.Explicit, rev, nil)
+		p.claims.Wrote(c.addr, allocator.Explicit, rev, nil)
 	case errors.As(err, &held) && held.Host == i.shared.ID:
 		return nil // the claim was never deleted
 	case errors.As(err, &held):

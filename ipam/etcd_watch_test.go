@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/claims"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -23,7 +23,7 @@ func hostWithoutWatch(t *testing.T, etcd cluster) *testHost {
 // listing returns the records with which a watch would begin now.
 func (h *testHost) listing() []store.Record {
 	h.tb.Helper()
-	list, err := h.shared.List(h.tb.Context(), claims.Keys)
+	list, err := h.shared.List(h.tb.Context(), etcdclaims.Keys)
 	if err != nil {
 		h.tb.Fatal(err)
 	}

@@ -13,27 +13,27 @@ import (
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/internal/clock"
-	"github.com/weftnet/weft/ipam/claims"
-	"github.com/weftnet/weft/ipam/disk"
-	"github.com/weftnet/weft/ipam/divided"
 	"github.com/weftnet/weft/ipam/history"
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
+	"github.com/weftnet/weft/ipam/internal/divided"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
 	"github.com/weftnet/weft/ipam/internal/pins"
+	"github.com/weftnet/weft/ipam/internal/prefetch"
+	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/internal/recordtable"
 	"github.com/weftnet/weft/ipam/internal/savedbindings"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
-	"github.com/weftnet/weft/ipam/stock"
 )
 
-// records is this host's store. It has to carry out writes in the order of the calls, including
+// recordStore is this host's store. It has to carry out writes in the order of the calls, including
 // those whose context ended.
-type records = disk.Store
+type recordStore = records.Store
 
 // Config holds the dependencies and settings of an IPAM.
 type Config struct {
-	Store records
+	Store recordStore
 	// Host returns the host's routes, its addresses with their host bits, and its DNS resolvers as single-address
 	// prefixes. Automatic pools overlap none of them.
 	Host func(context.Context) ([]netip.Prefix, error)
@@ -94,14 +94,14 @@ type Config struct {
 	// State is the directory with the sockets and tokens of address servers. Label passes on labels that an address
 	// server sent after the endpoint was created.
 	State string
-	Label stock.Labeler
+	Label prefetch.Labeler
 	// Pools has the ranges for automatic pools. An IP family without a range uses the defaults.
 	Pools []options.Range
 	// PreferRareSubnets reports whether the default IPv4 ranges begin with those of [options.ChooseRare]. It may be nil.
 	PreferRareSubnets func() bool
 	// Shared is the cluster's store, for address spaces that its hosts share. It is nil if there is no cluster.
 	Shared interface {
-		claims.Store
+		etcdclaims.Store
 		feed
 	}
 	// Peers are the other hosts, for address spaces that they divide without a common store. The field is nil if there
@@ -114,7 +114,7 @@ type Config struct {
 	OwnershipChanged func()
 	// Boot stores state that only needs to last until a reboot. If Boot is nil, that state is lost when the process
 	// ends.
-	Boot records
+	Boot recordStore
 	// Rebooted means that the host has booted since the records were written, so their containers have ended.
 	Rebooted bool
 	// HostID identifies this host in the cluster's store. HostName is for messages, and selects
@@ -129,14 +129,14 @@ type Config struct {
 type IPAM struct {
 	sharedMACs sync.Map // the MAC addresses that checkSharedIdentity has found on another host
 
-	store       disk.Disk
+	store       records.Disk
 	host        func(context.Context) ([]netip.Prefix, error)
 	addressed   func(context.Context, string) ([]netip.Prefix, error)
 	linkToLAN   func(context.Context, string, netip.Addr) string
 	led         bool
 	probe       func(context.Context, string, netip.Addr) (string, bool, error)
 	log         logrus.FieldLogger
-	shared      *claims.Host
+	shared      *etcdclaims.Host
 	known       atomic.Bool   // whether this host's pools in shared spaces have been read
 	feed        feed          // the source of the cluster store's changes; nil without a cluster
 	auxWaitTime time.Duration // a copy of the constant auxWaitTime, which tests shorten
@@ -144,7 +144,7 @@ type IPAM struct {
 	divided     *divided.Host
 	divides     bool // this host has peers, so shared spaces are divided
 	dhcp        *leases.Host
-	stocks      *stock.Host
+	stocks      *prefetch.Host
 	now         func() time.Time
 	// started is when this process read the pools. left has the addresses that were released at the last shutdown.
 	started time.Time
@@ -208,7 +208,7 @@ func New(c Config) (*IPAM, error) {
 		return nil, errors.New("ipam: store, host and log are required, and with a cluster the host's ID")
 	}
 	i := &IPAM{
-		store: disk.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, led: c.Led,
+		store: records.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, led: c.Led,
 		probe: c.Probe, log: c.Log, now: clock.Now, preferRareSubnets: c.PreferRareSubnets,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, savedBindings: savedbindings.New(c.Store),
@@ -242,13 +242,13 @@ func New(c Config) (*IPAM, error) {
 	i.chosenMACs = recordtable.New[chosenMAC](c.Store, chosenMACKeys, i.clock)
 	i.rebooted = c.Rebooted
 	i.dhcp.Rebooted = c.Rebooted
-	i.stocks = &stock.Host{
-		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: stock.CallTime, TendTime: stock.TendTime, HandoverTime: stock.HandoverTime,
+	i.stocks = &prefetch.Host{
+		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: prefetch.CallTime, TendTime: prefetch.TendTime, HandoverTime: prefetch.HandoverTime,
 		Disk: c.Store, Label: c.Label, Now: i.clock, Log: c.Log, Wake: make(chan struct{}, 1),
 	}
 	i.auxWaitTime = auxWaitTime
 	i.sharedTime = sharedTime
-	i.shared = claims.NewHost(c.HostID, c.HostName, c.Shared, c.Store)
+	i.shared = etcdclaims.NewHost(c.HostID, c.HostName, c.Shared, c.Store)
 	for n := range i.cleanups {
 		i.cleanups[n].wake, i.changes[n] = make(chan struct{}, 1), make(chan struct{}, 1)
 	}

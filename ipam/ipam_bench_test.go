@@ -12,8 +12,8 @@ import (
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/disk"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -40,7 +40,7 @@ func benchPool(b *testing.B, h *testHost, id string) addressRequest {
 	if err != nil {
 		b.Fatal(err)
 	}
-	return addressRequest{id: p, kind: book.Auto}
+	return addressRequest{id: p, kind: allocator.Auto}
 }
 
 // BenchmarkRequestAddress compares a request with one synced write of the same size to a separate store, which is the
@@ -235,7 +235,7 @@ func BenchmarkLoad(b *testing.B) {
 	var w store.Batch
 	for i := range uint32(200000) {
 		a := netip.AddrFrom4([4]byte(binary.BigEndian.AppendUint32(nil, 10<<24+1000+i)))
-		w.Set = append(w.Set, store.Record{Key: disk.AddressKey(r.id.Pool, a), Value: list[0].Value})
+		w.Set = append(w.Set, store.Record{Key: records.AddressKey(r.id.Pool, a), Value: list[0].Value})
 	}
 	if _, err := h.bolt.Write(b.Context(), w); err != nil {
 		b.Fatal(err)

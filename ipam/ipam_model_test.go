@@ -12,7 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -274,20 +274,20 @@ func (m *model) requestAddress(r addressRequest) (netip.Addr, bool) {
 		p.parts = append(p.parts, r.id.Sub) // the range's record was lost, and this request restores it
 		p.gave[r.id.Sub], p.asked[r.id.Sub] = false, map[netip.Addr]bool{}
 	}
-	if _, taken := p.taken[r.want]; r.kind == book.Gateway && !taken {
+	if _, taken := p.taken[r.want]; r.kind == allocator.Gateway && !taken {
 		if _, reserved := p.keeper(r.want); reserved {
 			return netip.Addr{}, false
 		}
 	}
-	if _, reserved := p.keeper(r.want); r.kind == book.Gateway && r.want.IsValid() && reserved {
+	if _, reserved := p.keeper(r.want); r.kind == allocator.Gateway && r.want.IsValid() && reserved {
 		if _, taken := p.taken[r.want]; !taken {
 			return netip.Addr{}, false // the address is reserved for a container
 		}
 	}
-	if r.kind != book.Gateway {
+	if r.kind != allocator.Gateway {
 		m.expire(p)
 		if _, reserved := p.opts.Reserved[r.name]; r.name != "" && !reserved && r.id.Sub.IsValid() {
-			qualified := book.Qualified(r.name, r.id.Sub.Addr())
+			qualified := allocator.Qualified(r.name, r.id.Sub.Addr())
 			if p.names[qualified].IsValid() || p.others(r.id.Sub, p.names[r.name]) {
 				r.name = qualified
 			}
@@ -315,17 +315,17 @@ func (m *model) requestAddress(r addressRequest) (netip.Addr, bool) {
 		case a.IsValid() && p.others(r.id.Sub, a) && p.opts.Reserved[r.name].Addr != a:
 			r.name = ""
 		case a.IsValid():
-			r.want, r.kind = a, book.Named
+			r.want, r.kind = a, allocator.Named
 		case p.opts.Keep == 0:
 			r.name = ""
 		}
-		if r.kind == book.Explicit && r.name == "" && !r.id.Global() && len(m.held[r.id.Prefix]) != 25 && p.opts.Keep != 0 && !reserved {
-			r.name = book.Number(r.want)
+		if r.kind == allocator.Explicit && r.name == "" && !r.id.Global() && len(m.held[r.id.Prefix]) != 25 && p.opts.Keep != 0 && !reserved {
+			r.name = allocator.Number(r.want)
 		}
 	}
 	n := m.n
 	got, ok := m.grant(p, r)
-	if ok && r.kind == book.Gateway && slices.Contains(p.gateways, got) {
+	if ok && r.kind == allocator.Gateway && slices.Contains(p.gateways, got) {
 		at := slices.IndexFunc(p.parts, func(sub netip.Prefix) bool { return overlap(sub, r.id.Sub) })
 		p.asked[p.parts[max(at, 0)]][got] = true
 	}
@@ -353,7 +353,7 @@ func (m *model) grant(p *modelPool, r addressRequest) (netip.Addr, bool) {
 	}
 	a := r.want
 	if !a.IsValid() {
-		if gw := p.gateway(r.id.Sub); r.kind == book.Gateway && gw.IsValid() && (p.adopted || r.id.Space == "weft-global" || len(p.parts) > 1) {
+		if gw := p.gateway(r.id.Sub); r.kind == allocator.Gateway && gw.IsValid() && (p.adopted || r.id.Space == "weft-global" || len(p.parts) > 1) {
 			delete(p.stale, gw)
 			return gw, true
 		}
@@ -362,7 +362,7 @@ func (m *model) grant(p *modelPool, r addressRequest) (netip.Addr, bool) {
 		for a := first; !last.Less(a); a = a.Next() {
 			order = append(order, a)
 		}
-		if r.kind == book.Auto && r.id.Space == "weft-global" && p.last.IsValid() { // start after the address that was chosen last
+		if r.kind == allocator.Auto && r.id.Space == "weft-global" && p.last.IsValid() { // start after the address that was chosen last
 			if n := slices.Index(order, p.last.Next()); n > 0 {
 				order = append(order[n:], order[:n]...)
 			}
@@ -390,13 +390,13 @@ func (m *model) grant(p *modelPool, r addressRequest) (netip.Addr, bool) {
 			b, ok := p.releases[a]
 			return ok && !rests(a) && (m.now.Sub(b.at) < 10*time.Second || b.start && m.now.Sub(m.started) < 2*time.Minute)
 		})
-		if justNow >= 0 && r.kind == book.Auto && r.name == "" && r.id.Space != "weft-global" {
+		if justNow >= 0 && r.kind == allocator.Auto && r.name == "" && r.id.Space != "weft-global" {
 			fresh = justNow
 		}
 		a = free[max(fresh, 0)]
 		if fresh < 0 {
 			asked := func(a netip.Addr) int {
-				if name, _ := p.keeper(a); book.IsNumber(name) {
+				if name, _ := p.keeper(a); allocator.IsNumber(name) {
 					return 1
 				}
 				return 0
@@ -410,7 +410,7 @@ func (m *model) grant(p *modelPool, r addressRequest) (netip.Addr, bool) {
 			delete(p.since, a)
 		}
 	} else if _, ok := p.taken[a]; ok {
-		router := r.kind == book.Gateway && len(p.parts) > 1 && slices.Contains(p.gateways, a)
+		router := r.kind == allocator.Gateway && len(p.parts) > 1 && slices.Contains(p.gateways, a)
 		if !p.stale[a] && !router && r.id.Space != "weft-global" && (!m.led || len(m.held[r.id.Prefix]) != 25) {
 			return netip.Addr{}, false
 		}
@@ -419,10 +419,10 @@ func (m *model) grant(p *modelPool, r addressRequest) (netip.Addr, bool) {
 	}
 	m.n++
 	p.taken[a] = -m.n
-	if r.kind == book.Auto {
+	if r.kind == allocator.Auto {
 		p.taken[a], p.last = m.n, a
 	}
-	if r.kind == book.Gateway {
+	if r.kind == allocator.Gateway {
 		p.gateways = append(p.gateways, a)
 	}
 	return a, true
@@ -466,7 +466,7 @@ func (m *model) releasePool(id space.ID) {
 		p.dropUnusedGateways()
 	}
 	for name, a := range p.names {
-		if _, taken := p.taken[a]; id.Sub.Contains(a) && !taken && !book.IsNumber(name) {
+		if _, taken := p.taken[a]; id.Sub.Contains(a) && !taken && !allocator.IsNumber(name) {
 			delete(p.names, name)
 			delete(p.since, a)
 		}
@@ -523,7 +523,7 @@ func (m *model) status() string {
 }
 
 // plain has the options of a restored pool.
-var plain = options.Pool{Quarantine: book.QuarantineRemote, Keep: -1}
+var plain = options.Pool{Quarantine: allocator.QuarantineRemote, Keep: -1}
 
 // Random calls, restarts and changes of holders run on the real IPAM with a real file and on the model. Every result is
 // compared.
@@ -583,7 +583,7 @@ func TestIPAMMatchesModelUnderRandomCalls(t *testing.T) {
 				}
 			},
 			"next": func(r *rapid.T) {
-				req := addressRequest{id: anID.Draw(r, "pool"), kind: book.Auto}
+				req := addressRequest{id: anID.Draw(r, "pool"), kind: allocator.Auto}
 				if !req.id.Global() {
 					req.name = aName.Draw(r, "name")
 				}
@@ -594,12 +594,12 @@ func TestIPAMMatchesModelUnderRandomCalls(t *testing.T) {
 				m.now = h.clock
 			},
 			"gateway": func(r *rapid.T) {
-				address(r, addressRequest{id: anID.Draw(r, "pool"), kind: book.Gateway})
+				address(r, addressRequest{id: anID.Draw(r, "pool"), kind: allocator.Gateway})
 			},
 			"address": func(r *rapid.T) {
 				id := anID.Draw(r, "pool")
-				req := addressRequest{id: id, want: anAddress(r, id), kind: rapid.SampledFrom([]book.Kind{book.Explicit, book.Gateway}).Draw(r, "kind")}
-				if !id.Global() && req.kind == book.Explicit {
+				req := addressRequest{id: id, want: anAddress(r, id), kind: rapid.SampledFrom([]allocator.Kind{allocator.Explicit, allocator.Gateway}).Draw(r, "kind")}
+				if !id.Global() && req.kind == allocator.Explicit {
 					req.name = aName.Draw(r, "name")
 				}
 				address(r, req)

@@ -24,7 +24,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/ipam/claims"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -39,7 +39,7 @@ type testHost struct {
 	tb    testing.TB
 	path  string
 	bolt  *store.Bolt
-	wrap  func(records) records
+	wrap  func(recordStore) recordStore
 	host  []netip.Prefix
 	held  map[netip.Prefix][]string // the networks with a subnet, in order of their IDs
 	led   bool
@@ -61,14 +61,14 @@ type testHost struct {
 const month = 720 * time.Hour
 
 type cluster interface {
-	claims.Store
+	etcdclaims.Store
 	feed
 }
 
 func newTestHost(tb testing.TB) *testHost {
 	tb.Helper()
 	h := &testHost{tb: tb, path: filepath.Join(tb.TempDir(), "weft.db"), held: map[netip.Prefix][]string{}}
-	h.wrap = func(r records) records { return r }
+	h.wrap = func(r recordStore) recordStore { return r }
 	h.start()
 	tb.Cleanup(func() { _ = h.bolt.Close() })
 	return h

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 // addressChange follows an address request, to report a container that does not get the address of its name.
-type addressChange struct{ report.AddressChange }
+type addressChange struct{ poolstatus.AddressChange }
 
 // expectAddress notes the address that is bound to a request's name, unless the user has chosen one. p may be nil.
 func (p *pool) expectAddress(r addressRequest) (c addressChange) {
@@ -49,13 +49,13 @@ func (i *IPAM) reportChange(p *pool, c addressChange, got netip.Addr) {
 		return
 	}
 	c.To = got
-	maps.DeleteFunc(p.changes, func(a netip.Addr, _ report.AddressChange) bool { return !p.Taken(a) })
+	maps.DeleteFunc(p.changes, func(a netip.Addr, _ poolstatus.AddressChange) bool { return !p.Taken(a) })
 	p.changes[got] = c.AddressChange
 	i.log.WithField("pool", p.Prefix.String()).Warnf("container %s gets %s instead of %s: %s", c.Container, c.To, c.From, c.Reason)
 }
 
 // addressChangesLocked lists the changes whose containers still run; p.mu is held.
-func (p *pool) addressChangesLocked() (list []report.AddressChange) {
+func (p *pool) addressChangesLocked() (list []poolstatus.AddressChange) {
 	for _, a := range slices.SortedFunc(maps.Keys(p.changes), netip.Addr.Compare) {
 		if p.Taken(a) {
 			list = append(list, p.changes[a])

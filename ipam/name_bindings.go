@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/swarm"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -21,7 +21,7 @@ var task = regexp.MustCompile(`^(.+\.(?:[0-9]+|[0-9a-z]{25}))\.[0-9a-z]{25}$`)
 // could not start if another container had the address. The leader of a swarm keeps track of its tasks' addresses
 // itself.
 func (i *IPAM) keepsExplicit(p *pool, r addressRequest) bool {
-	if r.kind != book.Explicit || p.Global() || p.DHCP() != "" {
+	if r.kind != allocator.Explicit || p.Global() || p.DHCP() != "" {
 		return false
 	}
 	id, held := i.holder(p.Pool)
@@ -35,7 +35,7 @@ func stableName(name string) string {
 	if m := task.FindStringSubmatch(name); m != nil {
 		name = m[1]
 	}
-	if book.CheckName(name) != nil {
+	if allocator.CheckName(name) != nil {
 		return ""
 	}
 	return name
@@ -47,7 +47,7 @@ func (i *IPAM) noteNames(p *pool, r addressRequest) {
 	if r.container != "" {
 		i.engineSendsNames.Store(true)
 	}
-	if r.container != "" || r.kind != book.Auto || p.Global() {
+	if r.container != "" || r.kind != allocator.Auto || p.Global() {
 		return
 	}
 	p.mu.Lock()
@@ -72,7 +72,7 @@ func (p *pool) bindingNameLocked(r addressRequest) string {
 	if r.name == "" || reserved || !r.id.Sub.IsValid() {
 		return r.name
 	}
-	qualified := book.Qualified(r.name, r.id.Sub.Addr())
+	qualified := allocator.Qualified(r.name, r.id.Sub.Addr())
 	if p.Named(qualified).Name != "" || p.Apart(r.id.Sub, p.Named(r.name).Address) {
 		return qualified
 	}
@@ -97,7 +97,7 @@ func (i *IPAM) applyName(ctx context.Context, p *pool, r *addressRequest) (reser
 			r.name = "" // another container with the same name is running
 		}
 		if keeps && r.name == "" && p.Options.Keep != 0 && p.ReservedFor(r.want) == "" {
-			r.name = book.Number(r.want)
+			r.name = allocator.Number(r.want)
 		}
 		return false, nil
 	}
@@ -123,7 +123,7 @@ func (i *IPAM) applyName(ctx context.Context, p *pool, r *addressRequest) (reser
 		log.Warnf("address %s is kept for %s, but a container on another host has it: this one gets another address", a, r.name)
 		r.name = ""
 	case a.IsValid():
-		r.want, r.kind = a, book.Named
+		r.want, r.kind = a, allocator.Named
 		return reserved, nil
 	case p.Options.Keep == 0:
 		r.name = ""
@@ -157,7 +157,7 @@ func (i *IPAM) unbind(ctx context.Context, id space.ID, a netip.Addr) {
 }
 
 // unbindIfFree ends the binding of an address in memory, unless the address is taken.
-func (p *pool) unbindIfFree(a netip.Addr) (lost []book.Binding, free bool) {
+func (p *pool) unbindIfFree(a netip.Addr) (lost []allocator.Binding, free bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.Taken(a) {
@@ -227,7 +227,7 @@ func (i *IPAM) putName(ctx context.Context, p *pool, name string) error {
 
 // forgetNames deletes the records of bindings. If a deletion fails, the next start discards the record, provided that
 // somebody else has the address.
-func (i *IPAM) forgetNames(ctx context.Context, p *pool, lost []book.Binding) {
+func (i *IPAM) forgetNames(ctx context.Context, p *pool, lost []allocator.Binding) {
 	for _, b := range lost {
 		if err := i.dropName(ctx, p, b); err != nil {
 			i.log.WithField("pool", p.Prefix.String()).WithError(err).Debug("deleting the record of a name failed")
@@ -243,7 +243,7 @@ func (i *IPAM) forgetNames(ctx context.Context, p *pool, lost []book.Binding) {
 }
 
 // dropName deletes the record of a binding.
-func (i *IPAM) dropName(ctx context.Context, p *pool, b book.Binding) error {
+func (i *IPAM) dropName(ctx context.Context, p *pool, b allocator.Binding) error {
 	if p.Shared() {
 		return i.shared.RemoveName(ctx, p.Pool, b)
 	}
@@ -251,7 +251,7 @@ func (i *IPAM) dropName(ctx context.Context, p *pool, b book.Binding) error {
 }
 
 // loadName adds a binding to a pool. holder is the name in the record of its address.
-func (i *IPAM) loadName(ctx context.Context, p *pool, b book.Binding, holder string) error {
+func (i *IPAM) loadName(ctx context.Context, p *pool, b allocator.Binding, holder string) error {
 	taken := p.Taken(b.Address)
 	if taken && holder != b.Name || p.ReservedFor(b.Address) != "" || p.At(b.Address).Name != "" {
 		return i.store.DeleteName(ctx, p.Pool, b.Name) // the address belongs to another name now

@@ -15,10 +15,10 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/weftnet/weft/internal/testutil/tiertest"
-	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/history"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/options"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -172,7 +172,7 @@ func TestOldestUnusedNamesAreEvictedAtLimit(t *testing.T) {
 	}
 	wg.Wait()
 	names := h.Status(t.Context()).Pools[0].Names
-	if len(names) != maxBindings || slices.ContainsFunc(names, func(n report.Name) bool { return n.Name == "n9" }) {
+	if len(names) != maxBindings || slices.ContainsFunc(names, func(n poolstatus.Name) bool { return n.Name == "n9" }) {
 		t.Errorf("%d names", len(names))
 	}
 	h.restart()
@@ -460,8 +460,8 @@ func TestAddressesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 	checkProperty(t, func(r *rapid.T) {
 		h := newFrozenHost(t)
 		var f *faulty
-		h.wrap = func(x records) records {
-			f = &faulty{records: x, at: -1, mode: "crash before"}
+		h.wrap = func(x recordStore) recordStore {
+			f = &faulty{recordStore: x, at: -1, mode: "crash before"}
 			return f
 		}
 		h.restart()
@@ -564,8 +564,8 @@ func TestAddressesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 func TestLoadDropsBindingWhoseAddressWasReassigned(t *testing.T) {
 	h := newFrozenHost(t)
 	var f *faulty
-	h.wrap = func(r records) records {
-		f = &faulty{records: r, at: -1, mode: "fail"}
+	h.wrap = func(r recordStore) recordStore {
+		f = &faulty{recordStore: r, at: -1, mode: "fail"}
 		return f
 	}
 	h.restart()
@@ -601,7 +601,7 @@ func TestLateDeletionDoesNotLoseNewBinding(t *testing.T) {
 	id := h.do("pool local 10.1.0.0/24")
 	p := h.pool(space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.1.0.0/24")})
 	h.addressFor(id, "web", "")
-	h.forgetNames(t.Context(), p, []book.Binding{{Name: "web"}})
+	h.forgetNames(t.Context(), p, []allocator.Binding{{Name: "web"}})
 	h.restart()
 	if s := h.Status(t.Context()).Pools[0].Names; len(s) != 1 || s[0].Address.String() != "10.1.0.1" {
 		t.Errorf("%+v", s)

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/internal/generatedname"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 // displacedKeys starts the key of a displacement. The name that has lost its address follows.
@@ -34,7 +34,7 @@ func (i *IPAM) namesWith(p *pool, a netip.Addr) []string {
 		bound := p.Named(name).Address
 		return bound.IsValid() && bound != a // the name has moved to an address without a lease
 	})
-	if bound := book.Unqualified(p.At(a).Name); bound != "" {
+	if bound := allocator.Unqualified(p.At(a).Name); bound != "" {
 		names = append(names, bound)
 	}
 	return names
@@ -86,10 +86,10 @@ func (i *IPAM) renameDisplaced(ctx context.Context, from, to string) error {
 	return i.displaced.DeleteFunc(ctx, func(name string, d displacement) bool { return name == from || name == d.By })
 }
 
-func (i *IPAM) displacedStatus() (list []report.DisplacedName) {
+func (i *IPAM) displacedStatus() (list []poolstatus.DisplacedName) {
 	all := i.displaced.All()
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		list = append(list, report.DisplacedName{Name: name, Address: all[name].Address, By: all[name].By})
+		list = append(list, poolstatus.DisplacedName{Name: name, Address: all[name].Address, By: all[name].By})
 	}
 	return list
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
 	"github.com/weftnet/weft/ipam/history"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // After a conflict, a request tries further addresses without its name, so that the name keeps its binding if the
@@ -18,7 +18,7 @@ import (
 func (p *pool) nameAt(r addressRequest, a netip.Addr) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if name := p.At(a).Name; book.Unqualified(name) == r.name {
+	if name := p.At(a).Name; allocator.Unqualified(name) == r.name {
 		return name
 	}
 	return ""
@@ -47,7 +47,7 @@ func (i *IPAM) rebind(ctx context.Context, p *pool, name string, a netip.Addr) {
 
 // mayRebind returns a name's binding, and whether it may move to an address. Reservations and the bindings of running
 // containers stay. So do those of leases, which follow their DHCP client.
-func (p *pool) mayRebind(name string, a netip.Addr) (previous book.Binding, ok bool) {
+func (p *pool) mayRebind(name string, a netip.Addr) (previous allocator.Binding, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	previous = p.Named(name)
@@ -62,7 +62,7 @@ func (p *pool) mayRebind(name string, a netip.Addr) (previous book.Binding, ok b
 
 // writeRebinding adds a name to the record of an address. On disk, the same transaction moves the name's binding.
 func (i *IPAM) writeRebinding(ctx context.Context, p *pool, name string, a netip.Addr) error {
-	nameless := book.Binding{Address: a}
+	nameless := allocator.Binding{Address: a}
 	if p.Shared() {
 		claim, err := i.shared.Rename(ctx, p.Pool, nameless, name)
 		if err != nil {
@@ -89,7 +89,7 @@ const longestRequest = time.Minute
 // disk: the user has forgotten or renamed those without a binding.
 func (i *IPAM) rebindLoaded(ctx context.Context, p *pool, holders map[holding]string) {
 	for _, t := range i.history.OpenWithName(p.Space, p.Prefix) {
-		if t.As == string(book.Auto) && holders[holding{p, t.Address}] == "" {
+		if t.As == string(allocator.Auto) && holders[holding{p, t.Address}] == "" {
 			i.rebind(ctx, p, p.nameLeftBehind(t), t.Address)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -40,7 +40,7 @@ func (h *testHost) startUnbound(pool, name string) {
 	if err != nil {
 		h.tb.Fatal(err)
 	}
-	if _, _, err := h.requestAddress(h.tb.Context(), addressRequest{id: id, kind: book.Auto, container: name}); err != nil {
+	if _, _, err := h.requestAddress(h.tb.Context(), addressRequest{id: id, kind: allocator.Auto, container: name}); err != nil {
 		h.tb.Fatal(err)
 	}
 }
@@ -150,7 +150,7 @@ func TestNamingAnAddressDeletesNoRecord(t *testing.T) {
 	h := newDHCPHost(t, nil)
 	h.startContainer("", "", firstLeased)
 	var batch store.Batch
-	nameless := book.Binding{Address: netip.MustParseAddr(firstLeased)}
+	nameless := allocator.Binding{Address: netip.MustParseAddr(firstLeased)}
 	err := h.store.RenameBinding(t.Context(), &batch, h.only().Pool, nameless, "wiki")
 	if err != nil || len(batch.Delete) > 0 {
 		t.Errorf("error %v, deletes %q", err, batch.Delete)

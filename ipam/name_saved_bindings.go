@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/generatedname"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/savedbindings"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -46,13 +46,13 @@ func (i *IPAM) KeepTime(lan string, subnet netip.Prefix) (time.Duration, bool) {
 
 // saveBindings saves the addresses of names whose network is being removed, or whose address a container with a
 // generated name borrows. keep is the value of the network's option keep. A failure is only logged.
-func (i *IPAM) saveBindings(ctx context.Context, p *pool, bindings []book.Binding, keep time.Duration) {
+func (i *IPAM) saveBindings(ctx context.Context, p *pool, bindings []allocator.Binding, keep time.Duration) {
 	now := i.now().UTC()
 	var list []savedbindings.Entry
 	p.mu.Lock()
 	for _, b := range bindings {
-		name := book.Unqualified(b.Name)
-		if book.IsNumber(name) || generatedname.Match(name) || p.heldRemotelyLocked(b.Address) {
+		name := allocator.Unqualified(b.Name)
+		if allocator.IsNumber(name) || generatedname.Match(name) || p.heldRemotelyLocked(b.Address) {
 			continue
 		}
 		e := savedbindings.Entry{Pool: p.Pool, Name: name, Address: b.Address, Parents: p.parents, Released: b.Released.UTC()}
@@ -72,10 +72,10 @@ func (i *IPAM) saveBindings(ctx context.Context, p *pool, bindings []book.Bindin
 }
 
 // namedAddressesLocked returns the address of each name, also of those that `weft address reserve` added; p.mu is held.
-func (p *pool) namedAddressesLocked() []book.Binding {
-	list := slices.DeleteFunc(p.Bindings(), func(b book.Binding) bool { return p.Named(b.Name).Address != b.Address })
+func (p *pool) namedAddressesLocked() []allocator.Binding {
+	list := slices.DeleteFunc(p.Bindings(), func(b allocator.Binding) bool { return p.Named(b.Name).Address != b.Address })
 	for name, r := range p.Added {
-		list = append(list, book.Binding{Name: name, Address: r.Addr})
+		list = append(list, allocator.Binding{Name: name, Address: r.Addr})
 	}
 	return list
 }
@@ -86,7 +86,7 @@ func (i *IPAM) allocateWithSavedBindings(ctx context.Context, p *pool, r address
 	if p.Global() {
 		return i.authority(p.Pool).allocate(ctx, p, r)
 	}
-	if r.kind == book.Gateway {
+	if r.kind == allocator.Gateway {
 		return i.allocateGateway(ctx, p, r)
 	}
 	own := i.applySavedBindings(ctx, p, &r)
@@ -186,7 +186,7 @@ func (i *IPAM) allocateFormer(ctx context.Context, p *pool, r addressRequest) (a
 		defer cancel()
 	}
 	exact := r
-	exact.want, exact.kind = r.former, book.Named
+	exact.want, exact.kind = r.former, allocator.Named
 	a, _, err = source.allocate(attempt, p, exact)
 	if err == nil {
 		return a, false, nil
@@ -204,9 +204,9 @@ func (i *IPAM) savedAddresses(k space.Pool) (list []netip.Addr) {
 }
 
 // savedBindingsStatus lists the saved bindings: the addresses that container names had in removed networks.
-func (i *IPAM) savedBindingsStatus() (list []report.KeptName) {
+func (i *IPAM) savedBindingsStatus() (list []poolstatus.KeptName) {
 	for _, e := range i.savedBindings.List(i.now()) {
-		list = append(list, report.KeptName{Name: e.Name, Address: e.Address, Pool: e.Pool.Prefix.String(), Space: e.Pool.SpaceName(), Expires: e.Expires})
+		list = append(list, poolstatus.KeptName{Name: e.Name, Address: e.Address, Pool: e.Pool.Prefix.String(), Space: e.Pool.SpaceName(), Expires: e.Expires})
 	}
 	return list
 }

@@ -8,23 +8,23 @@ import (
 
 	"github.com/weftnet/weft/internal/generatedname"
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/claims"
-	"github.com/weftnet/weft/ipam/disk"
-	"github.com/weftnet/weft/ipam/divided"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/divided"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
 	"github.com/weftnet/weft/ipam/internal/pins"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
+	"github.com/weftnet/weft/ipam/internal/prefetch"
+	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/leases"
-	"github.com/weftnet/weft/ipam/networks"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
-	"github.com/weftnet/weft/ipam/stock"
 )
 
 // pool is one subnet of one space.
 type pool struct {
 	// These fields are set before the pool is in use. The first three have their own locks.
 	blocks *divided.Ledger // the address blocks of the hosts; nil outside divided spaces
-	stock  *stock.Stock    // the prefetched addresses; nil without an address server
+	stock  *prefetch.Stock // the prefetched addresses; nil without an address server
 	pins   *pins.Table     // the pinned addresses of all pools
 	// routed means that the subnet was chosen although a route of the host covers it.
 	routed bool
@@ -32,11 +32,11 @@ type pool struct {
 	// mu guards the fields below. Only Terms.Pool and the pointers claims and leases, which never change, may be read
 	// without it.
 	mu sync.Mutex
-	networks.Terms
-	*book.Book
-	claims *claims.Book // the cache of all hosts' address claims; nil outside shared spaces
-	leases *leases.Book // the lease table; nil without a DHCP server
-	unsure bool         // writing the pool's record failed, so the disk may differ from memory
+	poolconfig.Terms
+	*allocator.Book
+	claims *etcdclaims.Book // the cache of all hosts' address claims; nil outside shared spaces
+	leases *leases.Book     // the lease table; nil without a DHCP server
+	unsure bool             // writing the pool's record failed, so the disk may differ from memory
 	// parents has the LAN interfaces of the pool's networks, as of the last request for an address; see
 	// [Config.Parents].
 	parents []string
@@ -45,7 +45,7 @@ type pool struct {
 	lastAddress netip.Addr
 	lastID      space.ID
 	// changes has the containers that did not get the address of their name, by their new address.
-	changes map[netip.Addr]report.AddressChange
+	changes map[netip.Addr]poolstatus.AddressChange
 	// busy holds the addresses that are being written. All of them are taken.
 	busy map[netip.Addr]*busy
 	// repeated has the auxiliary addresses that the engine has requested since it requested a shared pool again; it is
@@ -65,11 +65,11 @@ type pool struct {
 }
 
 // newPool returns a pool without addresses.
-func (i *IPAM) newPool(t networks.Terms) *pool {
+func (i *IPAM) newPool(t poolconfig.Terms) *pool {
 	p := &pool{
-		Book: book.New(order(t.Pool), i.started), Terms: t, busy: map[netip.Addr]*busy{}, parents: i.parentsOf(t.Pool), pins: i.pins,
+		Book: allocator.New(order(t.Pool), i.started), Terms: t, busy: map[netip.Addr]*busy{}, parents: i.parentsOf(t.Pool), pins: i.pins,
 	}
-	p.changes = map[netip.Addr]report.AddressChange{}
+	p.changes = map[netip.Addr]poolstatus.AddressChange{}
 	p.Throwaway = generatedname.Match
 	p.grant.at = i.started
 	p.Rule(p.Rules())
@@ -94,14 +94,14 @@ func (i *IPAM) newPool(t networks.Terms) *pool {
 func (i *IPAM) clock() time.Time { return i.now() } // clock reads i.now at each call, because tests replace i.now
 
 // order returns the order in which addresses of a pool are chosen.
-func order(k space.Pool) book.Order {
+func order(k space.Pool) allocator.Order {
 	switch {
 	case k.Global():
-		return book.InTurn
+		return allocator.InTurn
 	case k.Shared():
-		return book.OwnFirst
+		return allocator.OwnFirst
 	}
-	return book.Lowest
+	return allocator.Lowest
 }
 
 func (p *pool) open() bool {
@@ -131,7 +131,9 @@ func (p owner) Lock() { p.mu.Lock() }
 func (p owner) Unlock() { p.mu.Unlock() }
 
 // Forget deletes the records of names whose addresses belong to another host now.
-func (p owner) Forget(ctx context.Context, lost []book.Binding) { p.in.forgetNames(ctx, p.pool, lost) }
+func (p owner) Forget(ctx context.Context, lost []allocator.Binding) {
+	p.in.forgetNames(ctx, p.pool, lost)
+}
 
 func (p owner) Settled(a netip.Addr) bool { return p.busy[a] == nil && !p.closed }
 
@@ -150,7 +152,7 @@ func (p owner) Unused() func(netip.Addr) bool {
 // writePoolLocked writes a draft of the pool's configuration and then applies it. The network with the range fresh
 // takes the draft's state; the other networks keep their current state. The same write deletes gateways that no network
 // uses any more. The caller holds the changes lock.
-func (i *IPAM) writePoolLocked(ctx context.Context, p *pool, draft *networks.Terms, fresh netip.Prefix) error {
+func (i *IPAM) writePoolLocked(ctx context.Context, p *pool, draft *poolconfig.Terms, fresh netip.Prefix) error {
 	var extra, past store.Batch
 	var spare []netip.Addr
 	if p.Local() {
@@ -161,7 +163,7 @@ func (i *IPAM) writePoolLocked(ctx context.Context, p *pool, draft *networks.Ter
 	for _, a := range spare {
 		b := i.history.End(p.historyKey(a), i.now())
 		past.Delete, past.Set = append(past.Delete, b.Delete...), append(past.Set, b.Set...)
-		extra.Delete = append(extra.Delete, disk.AddressKey(p.Pool, a))
+		extra.Delete = append(extra.Delete, records.AddressKey(p.Pool, a))
 	}
 	extra.Delete, extra.Set = append(extra.Delete, past.Delete...), past.Set
 	err := i.authority(p.Pool).savePoolLocked(ctx, draft, extra)

@@ -9,7 +9,7 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/weftnet/weft/ipam/divided"
+	"github.com/weftnet/weft/ipam/internal/divided"
 	"github.com/weftnet/weft/ipam/options"
 )
 

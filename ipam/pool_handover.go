@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/handover"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 func (i *IPAM) poolsOfNetwork(lan string, subnets []netip.Prefix) (list []*pool) {
@@ -110,7 +110,7 @@ func (i *IPAM) ShareSavedBindings(ctx context.Context, lan string, subnets []net
 		}
 		for _, e := range i.savedBindings.In(p.Pool, nil, i.now()) {
 			if p.isUnbound(e.Name, e.Address) {
-				err = errors.Join(err, i.shared.Keep(ctx, p.Pool, book.Binding{Name: e.Name, Address: e.Address, Released: e.Released}))
+				err = errors.Join(err, i.shared.Keep(ctx, p.Pool, allocator.Binding{Name: e.Name, Address: e.Address, Released: e.Released}))
 			}
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -152,7 +152,7 @@ func TestSourceNamesDividedSpaceAlikeOnAllHosts(t *testing.T) {
 // Only the addresses of the --ip-range count as free.
 func TestStatusWarnsWhenIPRangeIsFull(t *testing.T) {
 	h := newFrozenHost(t)
-	pool := func() report.Pool { return h.Status(t.Context()).Pools[0] }
+	pool := func() poolstatus.Pool { return h.Status(t.Context()).Pools[0] }
 	h.do("pool local 10.1.0.0/24 sub 10.1.0.8/30")
 	h.do("gw weft-local,10.1.0.0/24,10.1.0.8/30 10.1.0.1")
 	if s := pool(); s.Size != "5" || s.Used != 1 || s.Warning != "" {

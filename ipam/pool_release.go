@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -56,10 +56,10 @@ func (i *IPAM) removeReleasedLocked(ctx context.Context, p *pool) error {
 	keep := p.Options.Keep
 	p.Options = next.Options
 	lost := p.Rule(p.Rules())
-	var removed []book.Binding
+	var removed []allocator.Binding
 	for _, b := range p.Bindings() {
 		a := b.Address
-		if slices.ContainsFunc(released, func(id space.ID) bool { return id.Bounds().Contains(a) }) && !p.Taken(a) && !book.IsNumber(b.Name) {
+		if slices.ContainsFunc(released, func(id space.ID) bool { return id.Bounds().Contains(a) }) && !p.Taken(a) && !allocator.IsNumber(b.Name) {
 			removed = append(removed, p.Unbind(a)...)
 		}
 	}

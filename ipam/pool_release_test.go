@@ -107,7 +107,7 @@ func TestForgetPoolFinishesAfterDiskFailure(t *testing.T) {
 	for _, again := range []bool{false, true} {
 		h := newTestHost(t)
 		h.do("addr " + h.do("pool local 10.1.0.0/24"))
-		f := &faulty{records: h.store, at: 0, mode: "fail"}
+		f := &faulty{recordStore: h.store, at: 0, mode: "fail"}
 		h.store.Store = f
 		if _, err := h.ForgetPool(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), nil); err == nil {
 			t.Error("no error")

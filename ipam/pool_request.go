@@ -9,8 +9,8 @@ import (
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/swarm"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -58,7 +58,7 @@ func (i *IPAM) requestPool(ctx context.Context, r options.Request) (space.ID, er
 
 // addPoolLocked writes the record of a new pool. The caller holds the changes lock.
 func (i *IPAM) addPoolLocked(ctx context.Context, id space.ID, o options.Pool) error {
-	p := i.newPool(networks.New(id, o))
+	p := i.newPool(poolconfig.New(id, o))
 	p.grant = poolGrant{} // takeTurn sets it
 	err := i.authority(id.Pool).savePoolLocked(ctx, &p.Terms, store.Batch{})
 	switch {
@@ -124,7 +124,7 @@ func (i *IPAM) requestExistingPoolLocked(ctx context.Context, p *pool, r options
 
 // poolDraft is what a request would make of an existing pool.
 type poolDraft struct {
-	terms    networks.Terms
+	terms    poolconfig.Terms
 	repeated bool // the engine has sent the request before
 	joins    bool // the network shares the pool with others
 	stored   bool // the pool's record needs no change
@@ -164,7 +164,7 @@ func (i *IPAM) rangeConflictError(ctx context.Context, p *pool, r options.Reques
 }
 
 // applyRequest applies a draft that is stored, and returns the bindings that its options end.
-func (p *pool) applyRequest(r options.Request, d poolDraft, auxiliary map[netip.Addr]bool) []book.Binding {
+func (p *pool) applyRequest(r options.Request, d poolDraft, auxiliary map[netip.Addr]bool) []allocator.Binding {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !d.repeated { // a repeated request leaves the range idle: if the response is lost, the next task sends the request again

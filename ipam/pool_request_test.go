@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/weftnet/weft/ipam/disk"
+	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -298,7 +298,7 @@ func TestLoadReadsOldPoolRecordAndRejectsBadRanges(t *testing.T) {
 	if err != nil || len(list) != 1 {
 		t.Fatalf("%d records, %v", len(list), err)
 	}
-	var rec disk.Pool
+	var rec records.Pool
 	if err := json.Unmarshal(list[0].Value, &rec); err != nil || rec.SubPool.String() != "10.1.0.64/26" || fmt.Sprint(rec.More) != "[10.1.0.128/25]" {
 		t.Errorf("record %s, %v", list[0].Value, err)
 	}
@@ -330,7 +330,7 @@ func TestDiskFaultInSecondRangeSparesFirstNetwork(t *testing.T) {
 			h.do("gw " + a + " 10.1.0.1")
 			h.do("addr " + a)
 			h.hold("10.1.0.0/24", localID)
-			f := &faulty{records: h.store, at: at, mode: mode}
+			f := &faulty{recordStore: h.store, at: at, mode: mode}
 			h.store.Store = f
 			b := h.do("pool local 10.1.0.0/24 sub 10.1.0.128/25")
 			if !strings.HasPrefix(b, "error") {

@@ -9,12 +9,12 @@ import (
 
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/divided"
-	"github.com/weftnet/weft/ipam/networks"
+	"github.com/weftnet/weft/ipam/internal/allocator"
+	"github.com/weftnet/weft/ipam/internal/divided"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
+	"github.com/weftnet/weft/ipam/internal/prefetch"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
-	"github.com/weftnet/weft/ipam/stock"
 )
 
 // addressServer is the authority for pools with server=URL. This host prefetches addresses from the server (the stock),
@@ -28,7 +28,7 @@ func errServerRecordLost(subnet netip.Prefix) error {
 	return fmt.Errorf("pool %s: the record of its address server is lost; run `weft network restore`", subnet)
 }
 
-func (s addressServer) savePoolLocked(ctx context.Context, t *networks.Terms, extra store.Batch) error {
+func (s addressServer) savePoolLocked(ctx context.Context, t *poolconfig.Terms, extra store.Batch) error {
 	if t.Options.Server.URL == "" {
 		return errServerRecordLost(t.Prefix)
 	}
@@ -40,7 +40,7 @@ func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) 
 		return a, false, errServerRecordLost(p.Prefix)
 	}
 	gateway := p.stock.Settings().Gateway
-	if r.kind == book.Gateway && gateway.IsValid() {
+	if r.kind == allocator.Gateway && gateway.IsValid() {
 		r.want = cmp.Or(r.want, gateway)
 		if r.want != gateway {
 			return a, false, fmt.Errorf("gateway %s of pool %s: the address server has %s; set the same --gateway, or none", r.want, p.Prefix, gateway)
@@ -67,7 +67,7 @@ func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) 
 			if !reserved && !r.want.IsValid() {
 				return a, false, errLostRace // the address was bound to the name until just now
 			}
-			if r.kind == book.Named { // a name's former address is not worth waiting for
+			if r.kind == allocator.Named { // a name's former address is not worth waiting for
 				err = p.stock.Get(callCtx, other.Addr)
 			} else {
 				err = p.stock.GetStatic(callCtx, other.Addr)
@@ -86,7 +86,7 @@ func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) 
 }
 
 // skippedGrants returns the prefetched addresses that are not to be chosen for the request, even if they are free.
-func (r addressRequest) skippedGrants(s *stock.Stock) (skipped []netip.Addr) {
+func (r addressRequest) skippedGrants(s *prefetch.Stock) (skipped []netip.Addr) {
 	for _, a := range s.Granted() {
 		if r.boundToOthers[a] || r.isPinned(a) || s.Owns(a) && r.isRemote(a) {
 			skipped = append(skipped, a)
@@ -155,24 +155,24 @@ func (i *IPAM) requestServerPool(ctx context.Context, r options.Request) (id spa
 
 // Contents returns the pool's allocator, and how many spare addresses to prefetch: by default 8, but no more than an
 // eighth of the subnet, which other hosts need too. p.mu is held.
-func (p owner) Contents() (*book.Book, int) {
+func (p owner) Contents() (*allocator.Book, int) {
 	if n := p.Options.Server.Spare; n != nil {
 		return p.Book, *n
 	}
 	return p.Book, 1 << min(p.Prefix.Addr().BitLen()-p.Prefix.Bits(), 6) / 8
 }
 
-// StockOf returns the addresses prefetched from the address server of a subnet, or nil. See [stock.Host.Find].
-func (i *IPAM) StockOf(subnet netip.Prefix, a netip.Addr) *stock.Stock {
+// StockOf returns the addresses prefetched from the address server of a subnet, or nil. See [prefetch.Host.Find].
+func (i *IPAM) StockOf(subnet netip.Prefix, a netip.Addr) *prefetch.Stock {
 	return i.stocks.Find(subnet, a)
 }
 
-// Bind tells the subnet's address server, if there is one, which endpoint uses an address. See [stock.Stock.Bind].
+// Bind tells the subnet's address server, if there is one, which endpoint uses an address. See [prefetch.Stock.Bind].
 func (i *IPAM) Bind(ctx context.Context, q ipamapi.Request, chosenMAC bool) (labels map[string]string, err error) {
 	ctx, cancel := withResponseMargin(ctx)
 	defer cancel()
 	if s := i.StockOf(q.Subnet, q.Address); s != nil {
-		use := stock.Use{Endpoint: q.Endpoint, Name: q.Name, MAC: q.MAC, Options: q.Options, OVSBridge: q.OVSBridge}
+		use := prefetch.Use{Endpoint: q.Endpoint, Name: q.Name, MAC: q.MAC, Options: q.Options, OVSBridge: q.OVSBridge}
 		labels, err = s.Bind(ctx, q.Address, use, chosenMAC)
 	}
 	return labels, err
@@ -204,7 +204,7 @@ func engineGateway(subnet netip.Prefix, gateway netip.Addr) netip.Addr {
 // anycastGateway reports whether a request is for an address server's gateway that the engine knows as the Subnet-Router
 // anycast address. No container can get that address, so it needs no record. p may be nil.
 func (p *pool) anycastGateway(r addressRequest) bool {
-	if r.kind != book.Gateway || p == nil || p.stock == nil {
+	if r.kind != allocator.Gateway || p == nil || p.stock == nil {
 		return false
 	}
 	gateway := p.stock.Settings().Gateway

@@ -488,7 +488,7 @@ func TestServerPoolSurvivesEveryDiskFault(t *testing.T) {
 			for at := 0; ; at += tiertest.Size(t, 1, 4) {
 				s, f := newTestServer(t), &faulty{at: -1, mode: mode}
 				h := s.host("a")
-				h.wrap = func(r records) records { f.records = r; return f }
+				h.wrap = func(r recordStore) recordStore { f.recordStore = r; return f }
 				h.restart()
 				f.n, f.at = 0, at
 				var used []string

@@ -25,7 +25,7 @@ import (
 	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/internal/ipamapi"
-	"github.com/weftnet/weft/ipam/stock"
+	"github.com/weftnet/weft/ipam/internal/prefetch"
 )
 
 const (
@@ -209,7 +209,7 @@ func (h serverHost) after(d time.Duration) {
 	h.stocks.Tend(h.tb.Context())
 }
 
-func (h serverHost) state() *stock.Status { return h.StockOf(siteSubnet, netip.Addr{}).Status() }
+func (h serverHost) state() *prefetch.Status { return h.StockOf(siteSubnet, netip.Addr{}).Status() }
 
 // bind returns the label of a new endpoint, or the error. The option mac sets a user-chosen MAC address; without it,
 // the MAC address is derived from the IP address.

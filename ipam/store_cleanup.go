@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/supervise"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -18,7 +18,7 @@ type cleanup struct {
 	busy *busy      // the entry that marks addr as being written
 	// restore turns the cleanup into a repair: the record was deleted in etcd and has to be written again.
 	restore bool
-	names   []book.Binding // ended name bindings; if set, the cleanup deletes only these
+	names   []allocator.Binding // ended name bindings; if set, the cleanup deletes only these
 }
 
 const (

@@ -18,9 +18,9 @@ import (
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/options"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -36,7 +36,7 @@ const (
 
 // faulty is a store that fails one call, or all calls from that one on. The field at is the index of that call, from 0.
 type faulty struct {
-	records
+	recordStore
 	mu   sync.Mutex
 	at   int
 	mode string
@@ -75,23 +75,23 @@ func (f *faulty) call(what string, do func() error) error {
 
 func (f *faulty) List(ctx context.Context, prefix string) (out []store.Record, err error) {
 	if strings.HasPrefix(f.mode, "uncertain") { // only a write can have an unknown outcome
-		return f.records.List(ctx, prefix)
+		return f.recordStore.List(ctx, prefix)
 	}
-	err = f.call("list", func() error { out, err = f.records.List(ctx, prefix); return err })
+	err = f.call("list", func() error { out, err = f.recordStore.List(ctx, prefix); return err })
 	return out, err
 }
 
 func (f *faulty) Write(ctx context.Context, b store.Batch) (rev uint64, err error) {
-	err = f.call("write"+batch(b), func() error { rev, err = f.records.Write(ctx, b); return err })
+	err = f.call("write"+batch(b), func() error { rev, err = f.recordStore.Write(ctx, b); return err })
 	return rev, err
 }
 
 func (f *faulty) Delete(ctx context.Context, key string) error {
-	return f.call("delete "+about(key), func() error { return f.records.Delete(ctx, key) })
+	return f.call("delete "+about(key), func() error { return f.recordStore.Delete(ctx, key) })
 }
 
 func (f *faulty) DeletePrefix(ctx context.Context, prefix string) error {
-	return f.call("delete all "+about(prefix), func() error { return f.records.DeletePrefix(ctx, prefix) })
+	return f.call("delete all "+about(prefix), func() error { return f.recordStore.DeletePrefix(ctx, prefix) })
 }
 
 // about returns the prefix of a record's key.
@@ -138,8 +138,8 @@ func failOnce(t *testing.T, mode string, at int) (string, bool) {
 	t.Helper()
 	h := newTestHost(t)
 	var f *faulty
-	h.wrap = func(r records) records {
-		f = &faulty{records: r, at: -1, mode: mode}
+	h.wrap = func(r recordStore) recordStore {
+		f = &faulty{recordStore: r, at: -1, mode: mode}
 		return f
 	}
 	h.restart()
@@ -245,7 +245,7 @@ func failOnce(t *testing.T, mode string, at int) (string, bool) {
 		}
 		before := h.Status(t.Context())
 		h.restart()
-		ignore := cmpopts.IgnoreFields(report.Pool{}, "Resting", "Names") // Resting and Names are only partly stored on disk
+		ignore := cmpopts.IgnoreFields(poolstatus.Pool{}, "Resting", "Names") // Resting and Names are only partly stored on disk
 		if d := cmp.Diff(before, h.Status(t.Context()), ignore); d != "" {
 			fatal("memory and disk differ (-memory +disk):\n%s", d)
 		}
@@ -312,7 +312,7 @@ func TestCleanupLoopRetriesFailedReleases(t *testing.T) {
 		for _, mode := range []string{"fail", "uncertain before", "uncertain after"} {
 			for at := range 5 {
 				h := newTestHost(t)
-				f := &faulty{records: h.store, at: -1, mode: mode}
+				f := &faulty{recordStore: h.store, at: -1, mode: mode}
 				h.store.Store = f
 				id := h.do("pool local 10.1.0.0/24")
 				h.do("addr " + id)
@@ -350,7 +350,7 @@ func TestAddressInDoubtGoesToNextExplicitRequest(t *testing.T) {
 	for _, mode := range []string{"fail", "uncertain before", "uncertain after"} {
 		for _, first := range []string{"addr P 10.1.0.7", "free P 10.1.0.7"} {
 			h := newTestHost(t)
-			f := &faulty{records: h.store, at: -1, mode: mode}
+			f := &faulty{recordStore: h.store, at: -1, mode: mode}
 			h.store.Store = f
 			id := h.do("pool local 10.1.0.0/24")
 			line := func(s string) string { return h.do(strings.ReplaceAll(s, "P", id)) }
@@ -378,7 +378,7 @@ func TestAddressInDoubtGoesToNextExplicitRequest(t *testing.T) {
 // The outcome of an uncertain write stays unknown if a second write of the address definitely fails.
 func TestAddressStaysInDoubtAfterFailedRewrite(t *testing.T) {
 	h := newTestHost(t)
-	f := &faulty{records: h.store, at: -1, mode: "uncertain after"}
+	f := &faulty{recordStore: h.store, at: -1, mode: "uncertain after"}
 	h.store.Store = f
 	id := h.do("pool local 10.1.0.0/24")
 	f.at, f.n = 0, 0
@@ -398,12 +398,12 @@ func TestAddressStaysInDoubtAfterFailedRewrite(t *testing.T) {
 
 // slowDisk is a disk on which writes hang until the test closes hang.
 type slowDisk struct {
-	records
+	recordStore
 	hang chan struct{}
 }
 
 func (s *slowDisk) Write(ctx context.Context, b store.Batch) (uint64, error) {
-	rev, err := s.records.Write(ctx, b)
+	rev, err := s.recordStore.Write(ctx, b)
 	if !slices.ContainsFunc(b.Set, func(r store.Record) bool {
 		return strings.HasPrefix(r.Key, addressPrefix) || strings.HasPrefix(r.Key, poolPrefix)
 	}) { // deletions do not hang
@@ -428,7 +428,7 @@ func TestCallsHonorDeadlinesWhileDiskHangs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := &slowDisk{records: h.store, hang: make(chan struct{})}
+		s := &slowDisk{recordStore: h.store, hang: make(chan struct{})}
 		h.store.Store = s
 		short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
@@ -436,12 +436,12 @@ func TestCallsHonorDeadlinesWhileDiskHangs(t *testing.T) {
 		start := time.Now()
 		for range 10 {
 			wg.Go(func() {
-				if a, _, err := h.requestAddress(short, addressRequest{id: pid, kind: book.Auto}); !errors.Is(err, context.DeadlineExceeded) {
+				if a, _, err := h.requestAddress(short, addressRequest{id: pid, kind: allocator.Auto}); !errors.Is(err, context.DeadlineExceeded) {
 					t.Errorf("address %v, error %v", a, err)
 				}
 			})
 			wg.Go(func() {
-				_, _, err := h.requestAddress(short, addressRequest{id: pid, want: netip.MustParseAddr("10.1.0.99"), kind: book.Explicit})
+				_, _, err := h.requestAddress(short, addressRequest{id: pid, want: netip.MustParseAddr("10.1.0.99"), kind: allocator.Explicit})
 				if !errors.Is(err, context.DeadlineExceeded) {
 					t.Errorf("explicit address: error %v", err)
 				}
@@ -529,7 +529,7 @@ func TestConcurrentRequestsGetDistinctAddresses(t *testing.T) {
 		t.Errorf("%d granted, status %v", len(owner), before)
 	}
 	h.restart()
-	ignoreQuarantine := cmpopts.IgnoreFields(report.Pool{}, "Resting") // the quarantine is not stored on disk
+	ignoreQuarantine := cmpopts.IgnoreFields(poolstatus.Pool{}, "Resting") // the quarantine is not stored on disk
 	if d := cmp.Diff(before, h.Status(t.Context()), ignoreQuarantine, cmpopts.EquateComparable(netip.Addr{})); d != "" {
 		t.Errorf("memory and disk differ:\n%s", d)
 	}
@@ -539,9 +539,9 @@ func TestCleanupSkipsAddressThatIsBeingRewritten(t *testing.T) {
 	h := newTestHost(t)
 	id := h.do("pool local 10.1.0.0/24")
 	good := h.store
-	h.store.Store = &faulty{records: good, at: 0, mode: "uncertain after"}
+	h.store.Store = &faulty{recordStore: good, at: 0, mode: "uncertain after"}
 	h.do("addr " + id + " 10.1.0.7")
-	s := &slowDisk{records: good, hang: make(chan struct{})}
+	s := &slowDisk{recordStore: good, hang: make(chan struct{})}
 	h.store.Store = s
 	answer := make(chan string)
 	go func() { answer <- h.do("addr " + id + " 10.1.0.7") }()
@@ -570,7 +570,7 @@ func TestPoolCanBeRecreatedAfterFailedRelease(t *testing.T) {
 	for _, mode := range []string{"fail", "uncertain before", "uncertain after"} {
 		for at := range 2 {
 			h := newTestHost(t)
-			f := &faulty{records: h.store, at: -1, mode: mode}
+			f := &faulty{recordStore: h.store, at: -1, mode: mode}
 			h.store.Store = f
 			id := h.do("pool local 10.1.0.0/24")
 			h.do("addr " + id)
@@ -600,7 +600,7 @@ func TestReleasePoolWaitsForPendingAddressWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newTestHost(t)
 		id := h.do("pool local 10.1.0.0/24")
-		s := &slowDisk{records: h.store, hang: make(chan struct{})}
+		s := &slowDisk{recordStore: h.store, hang: make(chan struct{})}
 		h.store.Store = s
 		pid, _ := space.Parse(id)
 		p := h.pool(pid.Pool)
@@ -633,7 +633,7 @@ func TestReleasePoolWaitsForPendingAddressWrites(t *testing.T) {
 
 // deferredDisk collects writes for the test to apply later, and reports their outcome as unknown.
 type deferredDisk struct {
-	records
+	recordStore
 	writes []store.Batch
 }
 
@@ -656,7 +656,7 @@ func TestDUIDAndULAStayStableDespiteLateWrites(t *testing.T) {
 		},
 	} {
 		h, l := newTestHost(t), &deferredDisk{}
-		h.wrap = func(r records) records { l.records = r; return l }
+		h.wrap = func(r recordStore) recordStore { l.recordStore = r; return l }
 		h.restart()
 		for range 2 {
 			if _, err := made(h); err == nil {
@@ -664,7 +664,7 @@ func TestDUIDAndULAStayStableDespiteLateWrites(t *testing.T) {
 			}
 		}
 		land := func(b store.Batch) {
-			if _, err := l.records.Write(t.Context(), b); err != nil {
+			if _, err := l.recordStore.Write(t.Context(), b); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -11,28 +11,28 @@ import (
 
 	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
-	"github.com/weftnet/weft/ipam/disk"
-	"github.com/weftnet/weft/ipam/divided"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
+	"github.com/weftnet/weft/ipam/internal/divided"
 	"github.com/weftnet/weft/ipam/internal/pins"
+	"github.com/weftnet/weft/ipam/internal/poolconfig"
+	"github.com/weftnet/weft/ipam/internal/prefetch"
+	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/internal/recordtable"
 	"github.com/weftnet/weft/ipam/internal/savedbindings"
 	"github.com/weftnet/weft/ipam/leases"
-	"github.com/weftnet/weft/ipam/networks"
 	"github.com/weftnet/weft/ipam/space"
-	"github.com/weftnet/weft/ipam/stock"
 )
 
 // Readable returns an error if this version of weft cannot decode a record of the IPAM. It changes nothing.
-func Readable(ctx context.Context, s disk.Store) error {
+func Readable(ctx context.Context, s records.Store) error {
 	return s.Each(ctx, "ipam/", func(r store.Record) error {
 		if r.Key == shutdownKey { // a damaged shutdown record is ignored
 			if err := store.Decode(r.Key, r.Value, new(shutdownRecord)); errors.Is(err, store.ErrLater) {
 				return err
 			}
 		}
-		return cmp.Or(disk.Check(r), leases.Check(r), divided.Check(r), stock.Check(r), savedbindings.Check(r), dhcpclients.Check(r), pins.Check(r),
+		return cmp.Or(records.Check(r), leases.Check(r), divided.Check(r), prefetch.Check(r), savedbindings.Check(r), dhcpclients.Check(r), pins.Check(r),
 			recordtable.Check[[]netipx.IPRange](staticKeys, r), recordtable.Check[displacement](displacedKeys, r), recordtable.Check[chosenMAC](chosenMACKeys, r))
 	})
 }
@@ -69,7 +69,7 @@ func (i *IPAM) Load(ctx context.Context) error {
 	}
 	pools := map[space.Pool]*pool{}
 	for k, r := range saved {
-		t, err := networks.Read(k, r)
+		t, err := poolconfig.Read(k, r)
 		if err != nil {
 			return fmt.Errorf("pool %s: %w", k, err)
 		}
@@ -106,19 +106,19 @@ type holding struct {
 func (i *IPAM) loadAddresses(ctx context.Context, pools map[space.Pool]*pool, explicit map[holding]bool) error {
 	holders := map[holding]string{} // the container name that each address record holds
 	newest := map[*pool]uint64{}
-	err := disk.Addresses(ctx, i.store, pools, func(p *pool, r disk.SavedAddress) error {
-		if r.Kind == book.Gateway && !p.Restore(r.At, r.Rev) { // the process died before it recorded the gateway's network
+	err := records.Addresses(ctx, i.store, pools, func(p *pool, r records.SavedAddress) error {
+		if r.Kind == allocator.Gateway && !p.Restore(r.At, r.Rev) { // the process died before it recorded the gateway's network
 			return i.store.DeleteAddress(ctx, p.Pool, r.At, store.Batch{})
 		}
 		if r.Name != "" {
 			holders[holding{p, r.At}] = r.Name
 		}
-		if r.Kind == book.Explicit && p.leases != nil {
+		if r.Kind == allocator.Explicit && p.leases != nil {
 			explicit[holding{p, r.At}] = true
 		}
 		i.loadAddress(p, r)
 		// Revisions grow, so the record with the highest revision holds the address that was chosen last.
-		if r.Kind == book.Auto && r.Rev > newest[p] {
+		if r.Kind == allocator.Auto && r.Rev > newest[p] {
 			newest[p] = r.Rev
 			p.Advance(r.At)
 		}
@@ -130,7 +130,7 @@ func (i *IPAM) loadAddresses(ctx context.Context, pools map[space.Pool]*pool, ex
 	for _, p := range pools {
 		p.Restored()
 	}
-	err = disk.Names(ctx, i.store, pools, func(p *pool, b book.Binding) error {
+	err = records.Names(ctx, i.store, pools, func(p *pool, b allocator.Binding) error {
 		return i.loadName(ctx, p, b, holders[holding{p, b.Address}])
 	})
 	if err != nil {
@@ -143,21 +143,21 @@ func (i *IPAM) loadAddresses(ctx context.Context, pools map[space.Pool]*pool, ex
 }
 
 // loadAddress adds an address that has a record.
-func (i *IPAM) loadAddress(p *pool, rec disk.SavedAddress) {
+func (i *IPAM) loadAddress(p *pool, rec records.SavedAddress) {
 	a := rec.At
 	p.TakeOld(a)
-	if rec.Kind == book.Auto {
+	if rec.Kind == allocator.Auto {
 		p.Chose(a)
 	}
 	if p.Global() {
 		return
 	}
-	if rec.Kind != book.Gateway {
+	if rec.Kind != allocator.Gateway {
 		p.Assign(a, clock.FromDate(rec.Created, i.started))
 		p.Await(a, i.started, "") // the process may have died before the address got its endpoint
 	}
-	name := book.Unqualified(rec.Name)
-	if book.IsNumber(name) {
+	name := allocator.Unqualified(rec.Name)
+	if allocator.IsNumber(name) {
 		name = ""
 	}
 	i.history.Adopt(p.historyKey(a), string(rec.Kind), name, rec.Created)

@@ -132,7 +132,7 @@ func TestRequestsFailBeforeEngineTimeoutIfEtcdHangs(t *testing.T) {
 
 // deadlineChecker is a disk that fails the test if a write has no deadline.
 type deadlineChecker struct {
-	records
+	recordStore
 	tb testing.TB
 }
 
@@ -140,7 +140,7 @@ func (p deadlineChecker) Write(ctx context.Context, b store.Batch) (uint64, erro
 	if _, ok := ctx.Deadline(); !ok {
 		p.tb.Errorf("a write without an end: %v", b)
 	}
-	return p.records.Write(ctx, b)
+	return p.recordStore.Write(ctx, b)
 }
 
 // With a deadline on each write, a disk that hangs cannot stop the loops' work for other pools and leases.
@@ -150,7 +150,7 @@ func TestBackgroundWritesHaveDeadlines(t *testing.T) {
 	has := l.withEndpoints(leasedSubnet, "10.1.0.0/24")
 	has[strings.TrimSuffix(l.addressFor(leasedPool, "", ""), "/24")] = true
 	l.do("addr " + own)
-	l.f.records = deadlineChecker{l.f.records, t}
+	l.f.recordStore = deadlineChecker{l.f.recordStore, t}
 	l.clock = l.clock.Add(31 * time.Minute)
 	l.run()
 	l.releaseOverdue(t.Context())

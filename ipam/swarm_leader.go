@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/weftnet/weft/internal/swarm"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -95,7 +95,7 @@ func (p *pool) pickUnconfirmedLocked(id space.ID, lost func(netip.Addr) bool) (n
 		return netip.Addr{}, nil
 	}
 	first, last := id.Auto()
-	a, ok := p.NextDoubtful(book.Search{First: first, Last: last, Skip: func(a netip.Addr) bool {
+	a, ok := p.NextDoubtful(allocator.Search{First: first, Last: last, Skip: func(a netip.Addr) bool {
 		return p.IsGateway(a) || p.busy[a] != nil || p.heldRemotelyLocked(a) || !lost(a)
 	}})
 	if !ok {

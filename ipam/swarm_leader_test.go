@@ -12,7 +12,7 @@ func TestDisplacedSwarmPoolLeavesNoRecords(t *testing.T) {
 	for _, mode := range []string{"none", "fail", "uncertain before", "uncertain after"} {
 		for at := range 2 {
 			h := newTestHost(t)
-			f := &faulty{records: h.store, at: -1, mode: mode}
+			f := &faulty{recordStore: h.store, at: -1, mode: mode}
 			h.store.Store = f
 			old := h.do("pool global 10.1.0.0/24")
 			h.do("gw " + old)

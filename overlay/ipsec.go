@@ -11,8 +11,8 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/supervise"
+	"github.com/weftnet/weft/overlay/internal/ipsec"
 	"github.com/weftnet/weft/overlay/internal/tunnelmon"
-	"github.com/weftnet/weft/overlay/ipsec"
 )
 
 // Networks with encrypted=ipsec use an XFRM interface instead of the WireGuard device. Otherwise they work like

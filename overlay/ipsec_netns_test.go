@@ -18,7 +18,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/overlay/ipsec"
+	"github.com/weftnet/weft/overlay/internal/ipsec"
 )
 
 // datagramCounter counts datagrams from one container to another, which flow until the test ends.

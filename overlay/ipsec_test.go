@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/overlay/ipsec"
+	"github.com/weftnet/weft/overlay/internal/ipsec"
 )
 
 // newIPsecHost returns a host with a network that IPsec encrypts.

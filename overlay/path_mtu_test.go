@@ -11,7 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/supervise"
-	"github.com/weftnet/weft/overlay/ways"
+	"github.com/weftnet/weft/overlay/internal/paths"
 )
 
 // pipeEnd is a host's end of a simulated path to one other host. The path drops packets above its MTU.
@@ -53,7 +53,7 @@ func TestNetworksAdoptPathMTUUnlessConfigured(t *testing.T) {
 		for i, x := range ends {
 			x.peer, x.under.Addr = ends[1-i], vtep(i)
 			x.c.c.Host, x.c.c.Name, x.c.c.Network, x.c.table = id(i), id(i), x, cluster.NewTable(id(i), time.Minute)
-			x.c.tunnels = x.c.newMonitor(ways.Beat)
+			x.c.tunnels = x.c.newMonitor(paths.Beat)
 			for vni, mtu := range map[uint32]int{42: 0, 43: 1440} {
 				n := testNetwork(vni)
 				n.Options.MTU = mtu

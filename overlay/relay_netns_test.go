@@ -19,7 +19,7 @@ import (
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/overlay/ways"
+	"github.com/weftnet/weft/overlay/internal/paths"
 )
 
 // runningHost is a host whose background loops run, so it selects its WireGuard paths by itself.
@@ -76,7 +76,7 @@ func runHosts(t *testing.T, all []*encryptedHost, quiet func(n int) bool) {
 		x := &runningHost{encryptedHost: v}
 		x.ns.Exec("sysctl", "-qw", "net.ipv4.ip_forward=1") // Docker enables forwarding on real hosts
 		x.under.Addr, x.c.c.Network = vtep(n), x
-		x.c.tunnels = x.c.newMonitor(ways.Beat)
+		x.c.tunnels = x.c.newMonitor(paths.Beat)
 		for what, run := range x.c.Loops(x) {
 			if what == "watching the underlay" && x.c.c.Underlay == "" || what == "talking to other hosts" {
 				continue

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/overlay/internal/paths"
 	"github.com/weftnet/weft/overlay/internal/tunnelmon"
-	"github.com/weftnet/weft/overlay/ways"
 )
 
 func TestUnencryptedNetworkAcrossNATIsReported(t *testing.T) {
@@ -18,7 +18,7 @@ func TestUnencryptedNetworkAcrossNATIsReported(t *testing.T) {
 		b.reach = map[string]cluster.Reach{"you": {NAT: &cluster.NAT{There: netip.MustParseAddr("203.0.113.11")}}}
 		b.start(JoinConfig{Keys: [][]byte{make([]byte, cluster.KeyLen)}})
 		b.c.c.Network = &pipeEnd{fakeHost: b}
-		b.c.tunnels = b.c.newMonitor(ways.Beat)
+		b.c.tunnels = b.c.newMonitor(paths.Beat)
 		b.run()
 		b.waitFor("transport", func() bool { return len(b.transports) == 1 })
 		b.mu.Lock()

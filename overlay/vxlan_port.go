@@ -5,7 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/overlay/ways"
+	"github.com/weftnet/weft/overlay/internal/paths"
 )
 
 // Port is the default UDP port of the tunnels. It is not VXLAN's standard port 4789 (RFC 7348), because the engine's
@@ -20,8 +20,8 @@ func (c *Cluster) checkPort(n record.Network) error {
 	if p == 0 {
 		return nil
 	}
-	if first := ways.FirstPort(own); own != 0 && (p == own || p >= first && p < first+ways.Ports) {
-		return fmt.Errorf("option port=%d: weft itself uses UDP %d and %d to %d for encrypted networks; choose another port", p, own, first, first+ways.Ports-1)
+	if first := paths.FirstPort(own); own != 0 && (p == own || p >= first && p < first+paths.Ports) {
+		return fmt.Errorf("option port=%d: weft itself uses UDP %d and %d to %d for encrypted networks; choose another port", p, own, first, first+paths.Ports-1)
 	}
 	if at, ok := c.c.Network.Beside(p, n.Underlay.Is6()); ok {
 		return fmt.Errorf("option port=%d: a program of this host uses UDP %s, and would no longer receive packets; choose another port",

@@ -13,8 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/supervise"
+	"github.com/weftnet/weft/overlay/internal/paths"
 	"github.com/weftnet/weft/overlay/internal/tunnelmon"
-	"github.com/weftnet/weft/overlay/ways"
 )
 
 // The VXLAN tunnels of encrypted networks run between addresses that are routed only through the WireGuard device. One
@@ -115,7 +115,7 @@ func (c *Cluster) syncWireGuard(ctx context.Context, creating bool) error {
 	c.mu.Unlock()
 	if creating && authErr == nil {
 		for _, p := range peers {
-			want.Peers = append(want.Peers, datapath.WireGuardPeer{Key: p.Key, Endpoint: ways.PreferredEndpoint(p, subnets)})
+			want.Peers = append(want.Peers, datapath.WireGuardPeer{Key: p.Key, Endpoint: paths.PreferredEndpoint(p, subnets)})
 		}
 	}
 	lines, err := c.c.Sealer.Encrypt(ctx, want)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/overlay/ways"
+	"github.com/weftnet/weft/overlay/internal/paths"
 )
 
 // checkInterval is the time between two checks of the encrypted paths, and of the IPsec keys, while all is well.
@@ -35,8 +35,8 @@ func (c *Cluster) checkPaths(ctx context.Context) {
 		}
 		return u.Addr
 	}
-	host := ways.Host{Facing: sourceAddr, Forwards: c.forwards, RoundTrip: roundTrip}
-	advertisementChanged, firewallChanged := c.ways.Relay(self, hosts, ways.FirstPort(c.c.CipherPort), host, now)
+	host := paths.Host{Facing: sourceAddr, Forwards: c.forwards, RoundTrip: roundTrip}
+	advertisementChanged, firewallChanged := c.ways.Relay(self, hosts, paths.FirstPort(c.c.CipherPort), host, now)
 	if !advertisementChanged && !firewallChanged {
 		return
 	}

@@ -18,13 +18,13 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/metrics"
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/selftest"
+	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/metrics"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/ps"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/selftest"
+	"github.com/weftnet/weft/cmd/weft/internal/report/health"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/ps"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
@@ -36,7 +36,6 @@ import (
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 	"github.com/weftnet/weft/ipam"
-	"github.com/weftnet/weft/ipam/claims"
 	"github.com/weftnet/weft/ipam/history"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
@@ -51,7 +50,7 @@ func TestCompatibleRecordsKeepReleasedFields(t *testing.T) {
 		"identity file": ipam.HostIdentity{},
 		"host/machine":  daemon.MachineRecord{}, "published": record.Remembered{}, "instance lock": daemon.LockClaim{},
 		"kept-ports":        record.KeptPorts{},
-		"etcd overlay/part": cluster.Advertisement{}, "etcd space/addr": claims.Claim{}, "etcd space/pools": claims.Table{},
+		"etcd overlay/part": cluster.Advertisement{},
 	} {
 		compattest.Stored(t, kind, v)
 	}

@@ -12,11 +12,12 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/resolver"
 )
 
 // dns implements `weft dns`.
@@ -67,7 +68,7 @@ domain, list those that are sent.`,
 			note = noDockerSocketNote(plugins, in.Name) + note
 		}
 		_, err = fmt.Fprintf(p.out, "this host sends names below %s to weft at %s, which answers for networks with dns=true\n%s%s",
-			strings.Join(domains, ", "), hostdns.Address(in), checked, note)
+			strings.Join(domains, ", "), resolver.HostAddress(in), checked, note)
 		return err
 	}
 	return c

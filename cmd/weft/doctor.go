@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/admin"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"

@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/report/health"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 // install implements `weft install`.

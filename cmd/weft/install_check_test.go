@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 )
 
 func TestInstallRefusesOnlyWithoutNftables(t *testing.T) {

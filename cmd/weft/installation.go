@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/remedy"

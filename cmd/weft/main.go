@@ -19,9 +19,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
+	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/release"

@@ -18,14 +18,14 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/release"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 func TestCommandsValidateArgumentsAndPrintUsage(t *testing.T) {
@@ -113,7 +113,7 @@ func exampleStatus() hoststatus.Host {
 	id := strings.Repeat("ab", 32)
 	h.Networks = []status.Network{{ID: id, Mode: "bridge", Link: "wfababababab", Created: at}}
 	h.Endpoints = []status.Endpoint{{ID: "cd" + id, Network: id, Link: "wfv1", State: "up", Created: at}}
-	h.Pools = []report.Pool{{ID: "x", Space: "weft-local", Pool: "10.1.0.0/24", Size: "254"}}
+	h.Pools = []poolstatus.Pool{{ID: "x", Space: "weft-local", Pool: "10.1.0.0/24", Size: "254"}}
 	h.Drift = status.Drift{Checked: at, Error: "bridge wfx: busy", Repaired: []string{"made bridge wfababababab"}, RepairedAt: at}
 	return h
 }

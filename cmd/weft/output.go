@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"sigs.k8s.io/yaml"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
+	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
 	"github.com/weftnet/weft/internal/terminal"
 )
 

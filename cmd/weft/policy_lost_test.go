@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/health"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/testutil/servetest"

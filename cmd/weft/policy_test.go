@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/testutil/servetest"

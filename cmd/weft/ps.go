@@ -8,11 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/ps"
+	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
+	"github.com/weftnet/weft/cmd/weft/internal/report/ps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"

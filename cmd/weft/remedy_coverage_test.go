@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 )
 
 const remediesNotTyped = "../../e2e/testdata/remedies-not-typed.txt"

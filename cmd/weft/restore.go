@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/restore"
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/restore"
+	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/terminal"
 )

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
+	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
 )
 
 // serve implements `weft serve`.

@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/page"
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/web"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/page"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/web"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"

@@ -12,10 +12,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
+	"github.com/weftnet/weft/cmd/weft/internal/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/report/health"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/supervise"

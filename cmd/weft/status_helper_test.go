@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 )
 

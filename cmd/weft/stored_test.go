@@ -22,15 +22,14 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/ipam/report"
-	"github.com/weftnet/weft/ipam/stock"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 // storedHost is a host with the state that a release left on disk while its containers ran.
@@ -326,7 +325,7 @@ func openStored(t *testing.T, sets []string) {
 				if strings.HasSuffix(h.name, "/reinstalled") {
 					h.checkReinstalled(t)
 				}
-				if slices.ContainsFunc(h.was.Pools, func(p report.Pool) bool { return p.Tenant() != "" }) {
+				if slices.ContainsFunc(h.was.Pools, func(p poolstatus.Pool) bool { return p.Tenant() != "" }) {
 					h.checkTenants(t)
 				}
 			}
@@ -398,7 +397,7 @@ func (h *storedHost) checkReinstalled(t *testing.T) {
 		{"10.92.0.0/24", "down", "10.92.0.3/24"},  // The container gets the address that it had in the removed network.
 		{"10.93.0.0/24", "new", "10.93.0.200/24"}, // The address is in the range, but not in the range's largest prefix.
 	} {
-		at := slices.IndexFunc(now.Pools, func(p report.Pool) bool { return p.Pool == c.pool })
+		at := slices.IndexFunc(now.Pools, func(p poolstatus.Pool) bool { return p.Pool == c.pool })
 		if at < 0 {
 			t.Fatalf("%s: no pool %s", h.name, c.pool)
 		}
@@ -464,9 +463,9 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(status.Status{}, "Drift", "Guard", "Unclaimed"),
 		cmpopts.IgnoreFields(status.Network{}, "Name", "Unchecked"),
 		cmpopts.IgnoreFields(status.Endpoint{}, "Container", "State", "Refused"),
-		cmpopts.IgnoreFields(report.Pool{}, "DHCP", "Resting", "Stranded"),
-		cmpopts.IgnoreFields(report.Pool{}, "OtherBlocks", "PreviousOnly"), // They depend on which hosts have exchanged maps so far.
-		cmpopts.IgnoreFields(stock.Status{}, "Trouble"),                    // The address server is unreachable in this test.
+		cmpopts.IgnoreFields(poolstatus.Pool{}, "DHCP", "Resting", "Stranded"),
+		cmpopts.IgnoreFields(poolstatus.Pool{}, "OtherBlocks", "PreviousOnly"), // They depend on which hosts have exchanged maps so far.
+		cmpopts.IgnoreFields(poolstatus.Server{}, "Trouble"),                   // The address server is unreachable in this test.
 		// Releases up to 1.0.0 do not report it.
 		cmpopts.IgnoreFields(status.Endpoint{}, "PublishedFor"),
 

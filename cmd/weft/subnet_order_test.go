@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/restore"
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/restore"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/releasetest"

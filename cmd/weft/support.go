@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 )
 
 // support implements `weft support`.

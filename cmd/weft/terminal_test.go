@@ -16,11 +16,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/ipam/leases"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 // openTerminal returns the two ends of a pseudoterminal. The caller closes tty.
@@ -107,11 +107,11 @@ func (l *homeLab) addNetwork(name, gateways, containers string) {
 		gateway := netip.MustParsePrefix(text)
 		a := gateway.Addr()
 		n.Subnets = append(n.Subnets, status.Subnet{Pool: gateway.Masked(), Gateway: a.String()})
-		pool := report.Pool{Space: "weft-local", Pool: gateway.Masked().String(), Gateway: a.String()}
+		pool := poolstatus.Pool{Space: "weft-local", Pool: gateway.Masked().String(), Gateway: a.String()}
 		for i, e := range endpoints {
 			a = a.Next()
 			endpoints[i].Addrs = append(e.Addrs, netip.PrefixFrom(a, gateway.Bits()))
-			pool.Names = append(pool.Names, report.Name{Name: e.Container, Address: a, MAC: "02:00:00:00:00:01", Held: true})
+			pool.Names = append(pool.Names, poolstatus.Name{Name: e.Container, Address: a, MAC: "02:00:00:00:00:01", Held: true})
 		}
 		l.Pools = append(l.Pools, pool)
 	}

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/layout"
+	"github.com/weftnet/weft/cmd/weft/internal/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/report/health"
+	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
 	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/selftest"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/selftest"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/sirupsen/logrus"
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/savedrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
 	"github.com/weftnet/weft/internal/datapath"

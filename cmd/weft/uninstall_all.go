@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 )

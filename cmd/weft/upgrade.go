@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/upgrade"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/supervise"

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"

@@ -21,7 +21,7 @@ import (
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 // frozenTime is how long a host is frozen. With WEFT_SOAK it is a minute, so that every time limit is exceeded.
@@ -92,7 +92,7 @@ func TestContainerKeepsAddressOnAnotherHost(t *testing.T) {
 	free := func(s *sharedPoolHost) {
 		t.Helper()
 		waittest.Until(t, s.name+" hears that db is gone", func() bool {
-			return slices.ContainsFunc(statusOf(t, s.Plugin).Pools[0].Names, func(n report.Name) bool { return n.Name == "db" && !n.Held })
+			return slices.ContainsFunc(statusOf(t, s.Plugin).Pools[0].Names, func(n poolstatus.Name) bool { return n.Name == "db" && !n.Held })
 		})
 	}
 	db := request(alpha, "db")
@@ -119,7 +119,7 @@ func TestContainerKeepsAddressOnAnotherHost(t *testing.T) {
 		t.Fatal(out, errs)
 	}
 	waittest.Until(t, "beta hears of the reservation", func() bool {
-		return slices.ContainsFunc(statusOf(t, beta.Plugin).Pools[0].Names, func(n report.Name) bool { return n.Name == "mail" })
+		return slices.ContainsFunc(statusOf(t, beta.Plugin).Pools[0].Names, func(n poolstatus.Name) bool { return n.Name == "mail" })
 	})
 	if got := request(beta, "mail"); got != "10.44.0.77/22" {
 		t.Errorf("by reservation: %s", got)

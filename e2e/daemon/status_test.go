@@ -8,7 +8,7 @@ import (
 
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/testutil/servetest"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/overlay"
 )
 
@@ -16,7 +16,7 @@ import (
 type hostStatus struct {
 	status.Status
 	Commit       string            `json:"commit"`
-	Pools        []report.Pool     `json:"pools"`
+	Pools        []poolstatus.Pool `json:"pools"`
 	Cluster      overlay.Status    `json:"cluster"`
 	RefusedTotal map[string]uint64 `json:"refused_total"`
 }

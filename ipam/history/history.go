@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // keys is the prefix of the keys of tenures.
@@ -57,7 +57,7 @@ type History struct {
 func New(keep time.Duration, s Store) *History {
 	return &History{
 		keep: max(keep, 0), disk: s, wake: make(chan struct{}, 1),
-		open: open{pools: map[pool]*book.Table[held]{}}, pending: map[string][]byte{}, writing: map[string]bool{},
+		open: open{pools: map[pool]*allocator.Table[held]{}}, pending: map[string][]byte{}, writing: map[string]bool{},
 	}
 }
 
@@ -185,7 +185,7 @@ func (h *History) Load(ctx context.Context) error {
 	if h.keep == 0 {
 		return nil
 	}
-	open, count := open{pools: map[pool]*book.Table[held]{}}, 0
+	open, count := open{pools: map[pool]*allocator.Table[held]{}}, 0
 	err := h.disk.Each(ctx, keys, func(r store.Record) error {
 		count++
 		if t := readTenure(r); t != nil && t.To.IsZero() {

@@ -4,12 +4,12 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // open has the tenures that have not ended, by pool. A host may have hundreds of thousands.
 type open struct {
-	pools map[pool]*book.Table[held]
+	pools map[pool]*allocator.Table[held]
 	last  *Tenure // the held.rest value that was stored last, shared by equal entries
 }
 
@@ -45,7 +45,7 @@ func (o *open) set(a Address, t *Tenure) {
 	k := pool{a.Space, a.Pool}
 	p := o.pools[k]
 	if p == nil {
-		p = &book.Table[held]{}
+		p = &allocator.Table[held]{}
 		o.pools[k] = p
 	}
 	if t == nil {

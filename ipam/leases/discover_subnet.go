@@ -7,7 +7,7 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/internal/dhcp"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // NoGateway returns the value that means "no gateway" for a subnet. Up to version 27, the engine does not accept an
@@ -66,7 +66,7 @@ func (h *Host) DiscoverSubnet(
 		return subnet, router, fmt.Errorf("ipam option dhcp=%s: the DHCP server %s hands out addresses of %s, not of %s; set --subnet %s, or leave it out",
 			link, l.Server, subnet, given, subnet)
 	}
-	if err := book.CheckSubnet(subnet); err != nil {
+	if err := allocator.CheckSubnet(subnet); err != nil {
 		return subnet, router, fmt.Errorf("ipam option dhcp=%s: the DHCP server %s offered %s: %w", link, l.Server, l.Address, err)
 	}
 	router = NoGateway(subnet)
@@ -124,5 +124,5 @@ func (h *Host) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Ide
 	if overlaps {
 		return netip.Prefix{}, fmt.Errorf("ipam option dhcp=%s: the server hands out %s, of a subnet that this host is in; set --subnet %s", link, a, subnet)
 	}
-	return subnet, book.CheckSubnet(subnet)
+	return subnet, allocator.CheckSubnet(subnet)
 }

@@ -11,7 +11,7 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // Range is a source of automatic pools: Prefix is split into pools with prefix length Size.
@@ -43,7 +43,7 @@ func ParsePools(s string) ([]Range, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%q: not a subnet; write CIDR:SIZE as in 10.0.0.0/8:24", Clip(f))
 		}
-		if err := book.CheckSubnet(p); err != nil {
+		if err := allocator.CheckSubnet(p); err != nil {
 			return nil, fmt.Errorf("%q: %w", Clip(f), err)
 		}
 		size, err := strconv.Atoi(f[at+1:])

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 func FuzzParsePools(f *testing.F) {
@@ -26,7 +26,7 @@ func FuzzParsePools(f *testing.F) {
 				t.Fatalf("%s of %q is read as %v, %v", r, s, again, err)
 			}
 			p, err := Choose([]Range{r}, 0, nil)
-			if err != nil || p.Bits() != r.Size || !r.Prefix.Contains(p.Addr()) || book.CheckSubnet(p) != nil {
+			if err != nil || p.Bits() != r.Size || !r.Prefix.Contains(p.Addr()) || allocator.CheckSubnet(p) != nil {
 				t.Fatalf("first pool of %s is %s, %v", r, p, err)
 			}
 		}

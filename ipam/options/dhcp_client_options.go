@@ -12,7 +12,7 @@ import (
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/optionspec"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // DHCPOptions holds the options that are sent to a DHCP server for a container, as the user typed them; "" means the
@@ -199,7 +199,7 @@ func (o *Pool) setDHCPOption(key, value string) (bool, error) {
 		if declared.Scope == optionspec.WholeNetwork {
 			return true, fmt.Errorf("applies to the whole network; write it as %s, without a container's name", key)
 		}
-		if err := book.CheckName(name); err != nil {
+		if err := allocator.CheckName(name); err != nil {
 			return true, err
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -29,7 +29,7 @@ type Pool struct {
 	First      bool   // whether to create the address space even if no other host responds
 	DHCP       string // the link whose DHCP server assigns the addresses
 	Server     Server
-	Quarantine time.Duration // how long a released address waits before reuse, or book.QuarantineRemote
+	Quarantine time.Duration // how long a released address waits before reuse, or allocator.QuarantineRemote
 	// Keep is how long a name keeps an address after its release. A negative value means until the pool needs the
 	// address.
 	Keep         time.Duration
@@ -42,7 +42,7 @@ type Pool struct {
 }
 
 // Default returns the options of a network that has none.
-func Default() Pool { return Pool{Quarantine: book.QuarantineRemote, Keep: -1} }
+func Default() Pool { return Pool{Quarantine: allocator.QuarantineRemote, Keep: -1} }
 
 // Parse parses the options of a pool; prefix is zero if weft chooses the subnet. The leader of a
 // swarm adds entries of its own to the same map.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/dhcp"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -26,7 +26,7 @@ func FuzzOptions(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, k1, v1, k2, v2, pool string) {
 		prefix, err := netip.ParsePrefix(pool)
-		if err != nil || book.CheckSubnet(prefix) != nil {
+		if err != nil || allocator.CheckSubnet(prefix) != nil {
 			prefix = netip.Prefix{}
 		}
 		o, err := Parse(map[string]string{k1: v1, k2: v2}, prefix)
@@ -41,7 +41,7 @@ func FuzzOptions(f *testing.F) {
 		if !reflect.DeepEqual(o, again) {
 			t.Fatalf("%q is read again as %+v, first it was %+v", o.Raw, again, o)
 		}
-		if o.Quarantine < 0 && o.Quarantine != book.QuarantineRemote || o.DHCP != "" && space.CheckLink(o.DHCP) != nil {
+		if o.Quarantine < 0 && o.Quarantine != allocator.QuarantineRemote || o.DHCP != "" && space.CheckLink(o.DHCP) != nil {
 			t.Fatalf("%+v", o)
 		}
 		for name, perContainer := range o.PerContainer {
@@ -53,7 +53,7 @@ func FuzzOptions(f *testing.F) {
 			}
 		}
 		for name, r := range o.Reserved {
-			if first, last := book.Usable(prefix); r.Addr.Less(first) || last.Less(r.Addr) || !prefix.Contains(r.Addr) {
+			if first, last := allocator.Usable(prefix); r.Addr.Less(first) || last.Less(r.Addr) || !prefix.Contains(r.Addr) {
 				t.Fatalf("%s is reserved in %s", r, prefix)
 			}
 			if same, err := ParseReservation(name, r.String(), prefix); err != nil || same != r {

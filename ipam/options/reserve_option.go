@@ -6,7 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/internal/input"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // Reserve is the prefix of a reservation's key; the name follows.
@@ -54,7 +54,7 @@ func ParseReservation(name, value string, prefix netip.Prefix) (r Reservation, e
 	if !prefix.IsValid() {
 		return r, fmt.Errorf("no subnet given; set --subnet to the subnet of the address")
 	}
-	if err := book.CheckName(name); err != nil {
+	if err := allocator.CheckName(name); err != nil {
 		return r, err
 	}
 	addressed := false
@@ -80,7 +80,7 @@ func ParseReservation(name, value string, prefix netip.Prefix) (r Reservation, e
 		if a.Is4() != prefix.Addr().Is4() {
 			continue
 		}
-		if first, last := book.Usable(prefix); !prefix.Contains(a) || a.Less(first) || last.Less(a) {
+		if first, last := allocator.Usable(prefix); !prefix.Contains(a) || a.Less(first) || last.Less(a) {
 			return r, fmt.Errorf("%s: not usable in subnet %s; choose one from %s to %s", a, prefix, first, last)
 		}
 		if r.Addr.IsValid() {

@@ -6,7 +6,7 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // WithRange returns the ID of the pool with a range of addresses. A range that is a prefix gives the same ID as that
@@ -61,5 +61,5 @@ func (id ID) checkRange() error {
 	if r := id.Range; r.IsValid() && (!id.Prefix.Contains(r.From()) || !id.Prefix.Contains(r.To())) {
 		return fmt.Errorf("range %s: not part of subnet %s; choose one that is", r, id.Prefix)
 	}
-	return book.CheckRange(id.Prefix, id.Sub)
+	return allocator.CheckRange(id.Prefix, id.Sub)
 }

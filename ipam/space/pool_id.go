@@ -8,7 +8,7 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // ID is a pool with the range from which addresses are chosen.
@@ -72,7 +72,7 @@ func (id ID) Validate() error {
 // Auto returns the first and last address that may be chosen automatically.
 func (id ID) Auto() (first, last netip.Addr) {
 	if !id.Range.IsValid() {
-		return book.Range(id.Prefix, id.Sub)
+		return allocator.Range(id.Prefix, id.Sub)
 	}
 	first, last = id.Usable()
 	if first.Less(id.Range.From()) {

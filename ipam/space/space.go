@@ -6,7 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // The two address spaces that the engine knows. It keeps the names in its own store.
@@ -80,7 +80,7 @@ func (k Pool) DHCP() string {
 }
 
 // Usable returns the first and last address that may be used.
-func (k Pool) Usable() (first, last netip.Addr) { return book.Usable(k.Prefix) }
+func (k Pool) Usable() (first, last netip.Addr) { return allocator.Usable(k.Prefix) }
 
 // Size returns the number of usable addresses. An IPv6 pool may have more than a machine word can
 // count.

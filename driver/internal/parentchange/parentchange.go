@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weftnet/weft/driver/parent"
+	"github.com/weftnet/weft/driver/internal/parent"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )

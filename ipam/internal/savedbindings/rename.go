@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 )
 
 // Rename hands the entries of a name to another name, which loses its own for the same pool and parent. The change
@@ -20,7 +20,7 @@ func (t *Table) Rename(ctx context.Context, from, to string, now time.Time) erro
 	for _, e := range all {
 		if e.Name == from {
 			gone = append(gone, e)
-			e.Name, e.id = to, book.Qualified(to, e.Address) // the name may keep an entry for another parent
+			e.Name, e.id = to, allocator.Qualified(to, e.Address) // the name may keep an entry for another parent
 			added = append(added, e)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
-	"github.com/weftnet/weft/ipam/book"
+	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -117,7 +117,7 @@ func decode(r store.Record) (e Entry, err error) {
 		return e, fmt.Errorf("record %s: not a name in a pool", r.Key)
 	}
 	e.Pool, e.id = id.Pool, key[slash+1:]
-	e.Name = book.Unqualified(e.id)
+	e.Name = allocator.Unqualified(e.id)
 	return e, nil
 }
 
@@ -212,7 +212,7 @@ func (t *Table) addInMemory(list []Entry, now time.Time) (store.Batch, error) {
 		}
 		e.id = e.Name
 		if other := t.pools[e.Pool][e.Name]; now.Before(other.Expires) && other.Address != e.Address {
-			e.id = book.Qualified(e.Name, e.Address)
+			e.id = allocator.Qualified(e.Name, e.Address)
 		}
 		values[e.key()] = value
 		t.setLocked(e)

@@ -13,15 +13,15 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
-	"github.com/weftnet/weft/cmd/weft/internal/proxy/discovery"
-	"github.com/weftnet/weft/cmd/weft/internal/proxy/dns"
-	"github.com/weftnet/weft/cmd/weft/internal/proxy/egress"
 	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/proxy/discovery"
+	"github.com/weftnet/weft/driver/proxy/dns"
+	"github.com/weftnet/weft/driver/proxy/egress"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
+	"github.com/weftnet/weft/internal/resolver"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/overlay"
@@ -263,5 +263,5 @@ func newNameServer(p *components, instance string, log logrus.FieldLogger) (*dns
 		return p.driver
 	}
 	attached := func(network string, a netip.Addr, other string) bool { return p.driver.Attached(network, a, other) }
-	return dns.New(dns.Config{Host: hostdns.Address(in), Log: log, Directory: directory, Attached: attached}), nil
+	return dns.New(dns.Config{Host: resolver.HostAddress(in), Log: log, Directory: directory, Attached: attached}), nil
 }

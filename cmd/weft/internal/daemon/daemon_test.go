@@ -11,7 +11,7 @@ import (
 
 	"github.com/sirupsen/logrus/hooks/test"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/internal/admin"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/restore"
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/restore"
 	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/ipam"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/restore"
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/restore"
 	"github.com/weftnet/weft/internal/supervise"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/web"
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/web"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/logs"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/statefiles"
+	"github.com/weftnet/weft/cmd/weft/internal/report/statefiles"
 )
 
 // logMissingStateFiles names the tokens, certificates and sockets that were deleted with the previous installation.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/health"
+	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 )
 
 // These are the verdict codes, which are stable. If `weft status` also reports the cause, the verdict has the code of

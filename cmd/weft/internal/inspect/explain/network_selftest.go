@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/cmd/weft/internal/daemon/selftest"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/selftest"
 	"github.com/weftnet/weft/internal/supervise"
 )
 

@@ -3,7 +3,7 @@ package netchange
 import (
 	"slices"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"

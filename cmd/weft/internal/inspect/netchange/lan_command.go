@@ -3,7 +3,7 @@ package netchange
 import (
 	"cmp"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // Replace changes the text of a file, unless somebody else has changed it. The file keeps its owner, mode, links and

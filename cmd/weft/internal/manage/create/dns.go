@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/ipam/options"

@@ -11,7 +11,7 @@ import (
 
 	"go4.org/netipx"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/ipam/space"
 )

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
 

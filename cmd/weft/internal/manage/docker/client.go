@@ -10,7 +10,7 @@ package docker
 import (
 	"context"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
 

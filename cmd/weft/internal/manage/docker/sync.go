@@ -3,7 +3,7 @@ package docker
 import (
 	"context"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // Sync makes the engine's changes so far survive a power cut. The engine flushes neither the files that it unpacks, nor

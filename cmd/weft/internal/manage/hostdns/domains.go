@@ -2,29 +2,14 @@ package hostdns
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"golang.org/x/net/publicsuffix"
 
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/resolver"
 )
-
-// port is the port of weft's DNS server for the host. It is not 53, which the host's resolver may have bound on all
-// addresses. It is below 1024, so that no unprivileged user can impersonate a stopped plugin.
-const port = 153
-
-// Address returns the loopback address on which an instance serves DNS to the host.
-func Address(in datapath.Instance) netip.AddrPort {
-	return netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, byte(in.Group >> 16), byte(in.Group >> 8), byte(in.Group)}), port)
-}
-
-// IsPrivate reports whether a name is below a domain that is reserved for private use.
-func IsPrivate(name string) bool {
-	return strings.HasSuffix(name, ".test") || strings.HasSuffix(name, ".internal") || strings.HasSuffix(name, ".home.arpa")
-}
 
 // shared lists the top-level domains that are not on the internet, but that hosts and routers use.
 var shared = []string{"corp", "home", "internal", "lan", "local", "localdomain", "localhost", "test"}
@@ -40,7 +25,7 @@ func CheckDomain(domain string) error {
 	}
 	_, public := publicsuffix.PublicSuffix("x." + top)
 	country := len(top) == 2 && !strings.ContainsAny(top, "0123456789")
-	if IsPrivate(domain) || !public && !country && !slices.Contains(shared, top) {
+	if resolver.IsPrivate(domain) || !public && !country && !slices.Contains(shared, top) {
 		return nil
 	}
 	hint := ""

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/resolver"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 )
 
@@ -44,7 +45,7 @@ func TestEachInstanceHasItsOwnDomainsAndAddress(t *testing.T) {
 		if got, _ := InstanceOf(h.file(service)); !slices.Equal(h.Domains(), domains) || got != name {
 			t.Errorf("%s: domains %v, instance %q", name, h.Domains(), got)
 		}
-		addresses[Address(in).String()] = true
+		addresses[resolver.HostAddress(in).String()] = true
 	}
 	if len(Files(root)) != 2 || len(addresses) != 2 || !addresses["127.101.102.116:153"] { // the address must never change: installed files contain it
 		t.Errorf("files %v, addresses %v", Files(root), addresses)

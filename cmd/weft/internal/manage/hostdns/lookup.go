@@ -4,41 +4,28 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/weftnet/weft/cmd/weft/internal/proxy/resolver"
+	"github.com/weftnet/weft/internal/resolver"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
 // ErrNoProbeNames means that the plugin answers, but is of a release without probe names.
 var ErrNoProbeNames = errors.New("the plugin is older than this command")
 
-var probePattern = regexp.MustCompile(`^weft-probe-[0-9a-f]{8}\.`)
-
-// IsProbeName reports whether a name is one that CheckLookup looks up. weft's DNS server for the host answers it with
-// the server's own address.
-func IsProbeName(name string) bool { return probePattern.MatchString(name) }
-
-// newProbeName returns a name below a domain that is in no cache.
-func newProbeName(domain string) string {
-	return fmt.Sprintf("weft-probe-%08x.%s", rand.Uint32(), domain)
-}
-
 // CheckLookup looks up a name below a domain as the host's programs do. It returns an error unless weft's answer
 // arrives.
 func (h Host) CheckLookup(ctx context.Context, domain string) error {
-	server := Address(h.Instance)
+	server := resolver.HostAddress(h.Instance)
 	deadline := time.Now().Add(startTime)
 	for {
-		name := newProbeName(domain)
+		name := resolver.NewProbeName(domain)
 		out, err := getent(ctx, name)
 		if errors.Is(err, exec.ErrNotFound) {
 			return fmt.Errorf("look up a name below %s: %w", domain, err)
@@ -81,12 +68,12 @@ func queryServer(ctx context.Context, server netip.AddrPort, name string) error 
 
 // ServeProbeNames answers probe names in place of a plugin that does not listen yet, until stop is called.
 func (h Host) ServeProbeNames(ctx context.Context) (stop func()) {
-	server := Address(h.Instance)
+	server := resolver.HostAddress(h.Instance)
 	config := resolver.Config{
 		At:      server,
 		Permits: netip.Addr.IsLoopback,
 		Find: func(name string, _ netip.Addr) ([]netip.Addr, bool) {
-			return []netip.Addr{server.Addr()}, IsProbeName(name)
+			return []netip.Addr{server.Addr()}, resolver.IsProbeName(name)
 		},
 		Name: func(_, _ netip.Addr) (string, bool) { return "", false },
 	}

@@ -6,12 +6,13 @@ import (
 	"net"
 	"testing"
 
+	"github.com/weftnet/weft/internal/resolver"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 func TestProbeNamesDifferFromContainerNames(t *testing.T) {
-	for name, want := range map[string]bool{newProbeName("backend"): true, "weft-probe-1.backend": false, "web.weft-probe-0123abcd.test": false} {
-		if IsProbeName(name) != want {
+	for name, want := range map[string]bool{resolver.NewProbeName("backend"): true, "weft-probe-1.backend": false, "web.weft-probe-0123abcd.test": false} {
+		if resolver.IsProbeName(name) != want {
 			t.Errorf("%s: want %t", name, want)
 		}
 	}
@@ -36,7 +37,7 @@ func TestNXDOMAINForProbeNameMeansOlderPlugin(t *testing.T) {
 		}
 	}()
 	waittest.For(t, "the plugin counts as older", func() error {
-		err := queryServer(t.Context(), server.LocalAddr().(*net.UDPAddr).AddrPort(), newProbeName("backend"))
+		err := queryServer(t.Context(), server.LocalAddr().(*net.UDPAddr).AddrPort(), resolver.NewProbeName("backend"))
 		if errors.Is(err, ErrNoProbeNames) {
 			return nil
 		}

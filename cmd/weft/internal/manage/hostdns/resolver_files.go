@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/resolver"
 )
 
 // These are the resolver services that can forward a domain to weft.
@@ -151,7 +152,7 @@ func (h Host) choose(ctx context.Context, domains []string) (string, error) {
 }
 
 func (h Host) serverLine(domains []string) string {
-	at := Address(h.Instance)
+	at := resolver.HostAddress(h.Instance)
 	return fmt.Sprintf("server=/%s/%s#%d", strings.Join(domains, "/"), at.Addr(), at.Port())
 }
 
@@ -192,7 +193,7 @@ func (h Host) text(service string, domains []string) string {
 		}
 		return b.String()
 	}
-	first, at := heading+strings.Join(domains, " ")+"\n", Address(h.Instance)
+	first, at := heading+strings.Join(domains, " ")+"\n", resolver.HostAddress(h.Instance)
 	return first + strings.NewReplacer("{link}", fmt.Sprintf("wfn%08x", h.Instance.Group), "{address}", at.Addr().String(),
 		"{server}", at.String(), "{domains}", "~"+strings.Join(domains, " ~")).Replace(unit)
 }

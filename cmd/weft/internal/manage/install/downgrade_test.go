@@ -10,10 +10,10 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/release"
+	"github.com/weftnet/weft/internal/safefile"
 	"github.com/weftnet/weft/internal/testutil/enginetest"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 const (

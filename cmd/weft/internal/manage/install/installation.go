@@ -10,11 +10,11 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/pluginfiles"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/upgrade"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // Installation is a plugin that a host should run.

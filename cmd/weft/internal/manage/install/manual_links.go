@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // linkedDirs are where man and the shells look below a prefix. A manual has its man pages and completion scripts at the

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netmanager"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // managerTimeout limits a command to a network manager.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netmanager"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 // dhcpcdExclusions returns the exclusions for a running dhcpcd below root. Its reload runs another program.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/savedrules"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 var (

@@ -5,8 +5,8 @@ import (
 	_ "embed" // for the units
 	"path/filepath"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/overlay"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/dependents"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 // recordOthers notes the containers that run beside the project. Those of a killed run count too.

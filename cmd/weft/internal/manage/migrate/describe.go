@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 // Describe returns the lines that the user reads before agreeing. Changes of paths come last, next to the question.

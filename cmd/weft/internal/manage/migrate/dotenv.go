@@ -15,7 +15,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // listComment precedes the line that weft adds to .env.

@@ -2,7 +2,7 @@ package migrate
 
 import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 // externalAdvice returns a sentence on how to move an external network, with a space before it, or "".

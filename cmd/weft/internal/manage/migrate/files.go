@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // These are the files that Compose looks for, in its order.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 // inPlaceSteps returns the steps of --in-place. An override of weft goes last, because the project may run with it.

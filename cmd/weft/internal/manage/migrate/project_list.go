@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // projectsDir is a directory in the plugin's state, with a file for each project that has moved. Docker knows nothing

@@ -8,9 +8,9 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // Run carries the plan out, and returns the lines that report the result. If a step fails, it goes back.

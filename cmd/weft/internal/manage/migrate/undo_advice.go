@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 // This file says what to do about the lines that --undo leaves: drivers without a mark, and pinned addresses.

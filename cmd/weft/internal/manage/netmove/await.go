@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/supervise"
 )

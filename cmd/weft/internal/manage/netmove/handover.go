@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/handover"

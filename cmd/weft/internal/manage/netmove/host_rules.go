@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/record"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/dependents"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/internal/handover"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // journalName is the journal's file in Docker's data directory, which exists with or without the plugin.

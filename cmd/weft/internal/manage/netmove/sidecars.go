@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 // A sidecar has --network container:OWNER. If its owner starts again, it stays in the old namespace, without a network.

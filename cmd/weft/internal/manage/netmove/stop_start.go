@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 // runs reports whether a member ran when it was last seen.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/handover"

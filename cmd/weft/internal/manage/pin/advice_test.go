@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/ipam"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 func TestOlderPluginIsRefusedBeforePlan(t *testing.T) {
@@ -20,7 +20,7 @@ func TestOlderPluginIsRefusedBeforePlan(t *testing.T) {
 func TestUndoNamesPinWithoutContainer(t *testing.T) {
 	o := hostWithScript(t)
 	o.Undo = true
-	o.Pins = []report.Pin{{Name: "gone", Address: netip.MustParseAddr("10.0.0.9")}}
+	o.Pins = []poolstatus.Pin{{Name: "gone", Address: netip.MustParseAddr("10.0.0.9")}}
 	for network, want := range map[string]string{"lan": "weft address forget 10.0.0.9", "back": "Nothing to undo", "removed": "project up first"} {
 		o.Network = network
 		wantTexts(t, transcript(t.Context(), t, o, "", webJSON), want)
@@ -30,7 +30,7 @@ func TestUndoNamesPinWithoutContainer(t *testing.T) {
 func TestArgumentThatIsNoContainerGetsAdvice(t *testing.T) {
 	o := hostWithScript(t)
 	o.Undo = true
-	o.Pins = []report.Pin{{Name: "gone", Address: netip.MustParseAddr("10.0.0.9")}}
+	o.Pins = []poolstatus.Pin{{Name: "gone", Address: netip.MustParseAddr("10.0.0.9")}}
 	web := strings.Replace(webJSON, "{}", `{"Labels": {"com.docker.compose.service": "site"}}`, 1)
 	for word, want := range map[string]string{
 		"lan":      "weft address pin --undo --network lan",

@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -96,13 +96,13 @@ func addressesOf(c engine.Container, networks []status.Network, find func(engine
 }
 
 // pinOf returns the plugin's pin of an address.
-func (p *Plan) pinOf(a address) (report.Pin, bool) {
+func (p *Plan) pinOf(a address) (poolstatus.Pin, bool) {
 	for _, pin := range p.options.Pins {
 		if pin.Address == a.Order.Address && space.TenantOf(pin.Space) == tenant.OfScope(a.Order.LAN) {
 			return pin, true
 		}
 	}
-	return report.Pin{}, false
+	return poolstatus.Pin{}, false
 }
 
 func (p *Plan) addressesToUnpin(c engine.Container, networks []status.Network) (list []address) {

@@ -12,12 +12,12 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/testutil/enginetest"
 	"github.com/weftnet/weft/ipam"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 // dockerScript fails if its arguments match $FAIL. The file stopped exists between docker stop and docker start.
@@ -160,7 +160,7 @@ func TestProjectWithoutFilesIsLeftOut(t *testing.T) {
 
 func TestOlderPinIsNamed(t *testing.T) {
 	o := hostWithScript(t)
-	o.Pins = []report.Pin{{Name: "web", Address: netip.MustParseAddr("10.0.0.9")}}
+	o.Pins = []poolstatus.Pin{{Name: "web", Address: netip.MustParseAddr("10.0.0.9")}}
 	wantTexts(t, transcript(t.Context(), t, o, "", webJSON), "weft address forget 10.0.0.9")
 }
 

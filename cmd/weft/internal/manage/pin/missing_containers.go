@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/steps"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -42,7 +42,7 @@ func (p *Plan) notContainer(word string) error {
 	if len(names) > 0 {
 		return fmt.Errorf("%s: a Compose service, not a container; write %s instead", word, strings.Join(names, " or "))
 	}
-	if at := slices.IndexFunc(o.Pins, func(pin report.Pin) bool { return pin.Name == word }); at >= 0 && o.Undo {
+	if at := slices.IndexFunc(o.Pins, func(pin poolstatus.Pin) bool { return pin.Name == word }); at >= 0 && o.Undo {
 		return fmt.Errorf("container %s: not found, but %s is pinned for it; %s", word, o.Pins[at].Address, p.unusedPinAdvice(o.Pins[at]))
 	}
 	return fmt.Errorf("container %s: not found; write a name that docker ps shows, or --network NAME", word)
@@ -74,6 +74,6 @@ func (p *Plan) requested(a netip.Addr) bool {
 	return false
 }
 
-func (p *Plan) unusedPinAdvice(pin report.Pin) string {
+func (p *Plan) unusedPinAdvice(pin poolstatus.Pin) string {
 	return fmt.Sprintf("bring its Compose project up and repeat this command, or type: %sweft address forget %s", p.options.Sudo, pin.Address)
 }

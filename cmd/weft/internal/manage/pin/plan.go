@@ -15,11 +15,11 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/safefile"
 	"github.com/weftnet/weft/ipam"
-	"github.com/weftnet/weft/ipam/report"
+	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -39,7 +39,7 @@ type Options struct {
 	Engine    *engine.Engine
 	Networks  []status.Network // Networks, Endpoints and Pins are the plugin's.
 	Endpoints []status.Endpoint
-	Pins      []report.Pin
+	Pins      []poolstatus.Pin
 	LANs      map[string]bool                         // LANs has the IDs of the networks on a LAN.
 	StateDir  string                                  // StateDir is the plugin's state directory.
 	Send      func(context.Context, ipam.Order) error // Send has the plugin execute an order.

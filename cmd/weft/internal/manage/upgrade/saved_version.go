@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // savedFile stores the earlier version, from just before the plugin stops until some version serves again. It is in the

@@ -21,8 +21,8 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/pluginfiles"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/safefile"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // These are the tags of the new and the earlier version in the registry.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 )
 

@@ -1,0 +1,109 @@
+package allocator
+
+import (
+	"net/netip"
+	"time"
+
+	"go4.org/netipx"
+)
+
+// Search says which free addresses may be chosen.
+type Search struct {
+	First, Last netip.Addr
+	Skip        func(netip.Addr) bool // Skip reports whether another host is known to have an address
+	// Jump returns the next address after a skipped one that may be chosen, or the zero address. It may be nil if Skip
+	// excludes only single addresses, not whole ranges.
+	Jump   func(netip.Addr) netip.Addr
+	Lowest bool // Lowest starts the search at the lowest address, whatever was chosen before
+	// Again means that the request may come from a container that released an address only moments ago.
+	Again bool
+	// Preferred has ranges that are searched first, each from its lowest address.
+	Preferred []netipx.IPRange
+}
+
+// Next returns the next free address that is not held back, if there is one.
+func (b *Book) Next(s Search, now time.Time) (netip.Addr, bool) {
+	if s.Again {
+		if a, ok := b.nextRecent(s, now); ok {
+			return a, true
+		}
+	}
+	if a, ok := b.nextPreferred(s); ok {
+		return a, true
+	}
+	from := b.cursor
+	if s.Lowest || !from.IsValid() || from.Less(s.First) || s.Last.Less(from) {
+		from = s.First
+	}
+	if a, ok := b.free(from, s.Last, s); ok || from == s.First {
+		return a, ok
+	}
+	return b.free(s.First, from.Prev(), s)
+}
+
+// nextPreferred returns the first free address in the preferred ranges of a search.
+func (b *Book) nextPreferred(s Search) (netip.Addr, bool) {
+	for _, r := range s.Preferred {
+		first, last := r.From(), r.To()
+		if first.Less(s.First) {
+			first = s.First
+		}
+		if s.Last.Less(last) {
+			last = s.Last
+		}
+		if last.Less(first) {
+			continue
+		}
+		if a, ok := b.free(first, last, s); ok {
+			return a, true
+		}
+	}
+	return netip.Addr{}, false
+}
+
+// Available reports whether an address is neither taken nor held back.
+func (b *Book) Available(a netip.Addr) bool { _, ok := b.unavailable.next(a, a); return ok }
+
+func (b *Book) free(first, last netip.Addr, s Search) (netip.Addr, bool) {
+	jump := s.Jump
+	if jump == nil {
+		jump = netip.Addr.Next
+	}
+	for {
+		a, ok := b.unavailable.next(first, last)
+		if !ok || !s.Skip(a) {
+			return a, ok
+		}
+		if first = jump(a); last.Less(first) || !first.IsValid() {
+			return netip.Addr{}, false
+		}
+	}
+}
+
+// Skipped returns the number of free addresses that a search skips.
+func (b *Book) Skipped(s Search) (n int) {
+	mine := Search{Skip: func(a netip.Addr) bool { return !s.Skip(a) }}
+	for first := s.First; first.IsValid() && !s.Last.Less(first); n++ {
+		a, ok := b.free(first, s.Last, mine)
+		if !ok {
+			break
+		}
+		first = a.Next()
+	}
+	return n
+}
+
+// Advance makes the next search start after an address, unless the order is Lowest. undo reverts that, unless Advance
+// was called again since.
+func (b *Book) Advance(a netip.Addr) (undo func()) {
+	if b.order == Lowest {
+		return func() {}
+	}
+	before, after := b.cursor, a.Next()
+	b.cursor = after
+	return func() {
+		if b.cursor == after {
+			b.cursor = before
+		}
+	}
+}

@@ -1,0 +1,33 @@
+package prefetch
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/ipam/internal/allocator"
+)
+
+// SetStatic starts or ends the hold on an address that a container has requested with --ip. A static address is neither
+// released at the server nor chosen for another container.
+func (s *Stock) SetStatic(ctx context.Context, a netip.Addr, static bool) error {
+	if s.snapshot().Grants[a].static == static {
+		return nil
+	}
+	return s.saveGrant(ctx, a, func(g *grant) { g.static = static })
+}
+
+// IsStatic reports whether an address is held for --ip. In the records of earlier releases, only the pool's allocator b
+// says so. The pool's lock is held.
+func (s *Stock) IsStatic(b *allocator.Book, a netip.Addr) bool {
+	return s.snapshot().Grants[a].static || allocator.IsNumber(b.At(a).Name)
+}
+
+// idleStatic returns the addresses that are held for --ip and that no container has, in ascending order.
+func (s *Stock) idleStatic() (list []netip.Addr) {
+	s.inPool(func(b *allocator.Book, _ int) {
+		list = slices.DeleteFunc(s.Granted(), func(a netip.Addr) bool { return !s.IsStatic(b, a) || b.Taken(a) })
+	})
+	slices.SortFunc(list, netip.Addr.Compare)
+	return list
+}

@@ -1,0 +1,71 @@
+package prefetch
+
+import (
+	"context"
+	"encoding/json"
+	"net/netip"
+	"slices"
+
+	"github.com/weftnet/weft/internal/store"
+)
+
+const staticKeys = "ipam/server-static/" // the prefix of the keys of staticRecord; the rest is as for keys
+
+// staticRecord lists a Stock's addresses that are held for --ip. It is a record of its own, because earlier releases
+// ignore an unknown key, but do not start with an unknown field.
+type staticRecord struct {
+	Version   int
+	Addresses []netip.Addr
+}
+
+// batch returns the write that stores a record together with its staticRecord.
+func (r record) batch() (store.Batch, error) {
+	value, err := json.Marshal(r)
+	if err != nil {
+		return store.Batch{}, err
+	}
+	b := store.Batch{Set: []store.Record{{Key: keys + r.Request.Key, Value: value}}}
+	held := staticRecord{Version: store.RecordVersion}
+	for a, g := range r.Grants {
+		if g.static {
+			held.Addresses = append(held.Addresses, a)
+		}
+	}
+	if len(held.Addresses) == 0 {
+		b.Delete = []string{staticKeys + r.Request.Key}
+		return b, nil
+	}
+	slices.SortFunc(held.Addresses, netip.Addr.Compare)
+	value, err = json.Marshal(held)
+	b.Set = append(b.Set, store.Record{Key: staticKeys + r.Request.Key, Value: value})
+	return b, err
+}
+
+// loadStatic marks the static addresses of the loaded Stocks. It drops what an earlier release has released meanwhile.
+func (h *Host) loadStatic(ctx context.Context) error {
+	records := map[string]staticRecord{}
+	err := h.Disk.Each(ctx, staticKeys, func(r store.Record) error {
+		var held staticRecord
+		err := store.Decode(r.Key, r.Value, &held)
+		records[r.Key] = held
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, s := range h.all() {
+		key := staticKeys + s.snapshot().Request.Key
+		s.note(func(st *state) {
+			for _, a := range records[key].Addresses {
+				st.editGrant(a, func(g *grant) { g.static = !g.Back })
+			}
+		})
+		delete(records, key)
+	}
+	for key := range records {
+		if err := h.Disk.Delete(ctx, key); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,7 @@
+// Package records keeps the records of this host's pools, of their addresses, and of the names that
+// keep an address.
+//
+// It does not know what the records mean. The caller can add writes of its own to the same transaction.
+//
+// Entry points: [Disk.Pools], [Addresses], [Names], [Disk.PutPool], [Disk.PutAddress], [Disk.PutName].
+package records
