@@ -49,10 +49,10 @@ func TestRunningContainerKeepsItsPortAfterDateIsSetBack(t *testing.T) {
 	r.endUnseen()
 	r.stepDate(-time.Hour)
 	r.runOnParent(ep2, "10.1.0.2/24", binding(6, 80, "", 8080, 8080))
-	want := r.kernelLinesWith("8080")
+	want := r.kernelLinesOfPort8080()
 	r.restart()
 	r.reconcile()
-	if got := r.kernelLinesWith("8080"); len(got) == 0 || !slices.Equal(got, want) {
+	if got := r.kernelLinesOfPort8080(); len(got) == 0 || !slices.Equal(got, want) {
 		t.Errorf("the port is\n%q, want\n%q", got, want)
 	}
 }

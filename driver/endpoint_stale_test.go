@@ -47,9 +47,9 @@ func (r *rig) endUnseen() {
 	r.reconcile()
 }
 
-// kernelLinesWith returns the kernel's objects that contain a text.
-func (r *rig) kernelLinesWith(text string) []string {
-	return slices.DeleteFunc(strings.Split(r.kernel.text(), "\n"), func(line string) bool { return !strings.Contains(line, text) })
+// kernelLinesOfPort8080 returns the kernel's objects that publish that port.
+func (r *rig) kernelLinesOfPort8080() []string {
+	return slices.DeleteFunc(strings.Split(r.kernel.text(), "\n"), func(line string) bool { return !strings.Contains(line, "8080") })
 }
 
 func TestRecordOfVanishedSubInterfaceIsDeleted(t *testing.T) {
@@ -80,7 +80,7 @@ func TestPortOfVanishedContainerDoesNotLeadToNextUserOfAddress(t *testing.T) {
 			r.endUnseen()
 			r.runOnParent(ep2, "10.1.0.3/24", port)
 			r.runOnParent(ep3, "10.1.0.2/24")
-			want := r.kernelLinesWith("8080")
+			want := r.kernelLinesOfPort8080()
 			if len(want) == 0 {
 				t.Fatal("the port is not published")
 			}
@@ -91,7 +91,7 @@ func TestPortOfVanishedContainerDoesNotLeadToNextUserOfAddress(t *testing.T) {
 			}
 			r.restart()
 			for pass := range 3 {
-				if got := r.kernelLinesWith("8080"); !slices.Equal(got, want) {
+				if got := r.kernelLinesOfPort8080(); !slices.Equal(got, want) {
 					t.Errorf("after %d repairs, the port is\n%q, want\n%q", pass, got, want)
 				}
 				r.clock.pass(joinTime)

@@ -58,6 +58,7 @@ func (l *dhcpHost) wantIdleLeases(when string, want int) {
 
 func TestRenewalTimeIgnoresStepsOfDate(t *testing.T) {
 	forEachDateStep(t, func(t *testing.T, l *dhcpHost, setDate func()) {
+		t.Helper()
 		l.startContainer("web", "", firstLeased)
 		setDate()
 		for _, when := range []string{"after the step", "after a restart"} {

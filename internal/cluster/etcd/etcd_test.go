@@ -90,8 +90,8 @@ func (h *etcdHost) set(vni uint32, count int) {
 	h.table.Set(p)
 }
 
-func (h *etcdHost) leave(vni uint32) {
-	h.table.Set(cluster.Advertisement{Name: "name-" + h.id, VNI: vni, Gone: true})
+func (h *etcdHost) leaveVNI7() {
+	h.table.Set(cluster.Advertisement{Name: "name-" + h.id, VNI: 7, Gone: true})
 }
 
 func (h *etcdHost) mac(i int) datapath.MAC {
@@ -198,7 +198,7 @@ func TestEtcdDeliversAdvertisementsToAllHosts(t *testing.T) {
 	}
 
 	for _, h := range hosts[1:] {
-		h.leave(7)
+		h.leaveVNI7()
 		waittest.Until(t, "withdrawal", func() bool { p, _ := a.table.Advertisement(h.id, 7); return p.Gone })
 	}
 	b.set(7, 1) // host b joins the network again
@@ -290,7 +290,7 @@ func TestEtcdOutageMakesNoHostUnreachable(t *testing.T) {
 	hosts[0].set(7, 5)
 	hosts[1].set(9, 1)
 	hosts[2].set(9, 1)
-	hosts[2].leave(7)
+	hosts[2].leaveVNI7()
 	// allStayReachable watches the hosts for longer than a lease lasts.
 	allStayReachable := func(when string) {
 		for range 160 {
@@ -331,7 +331,7 @@ func TestEtcdCutOffHostCatchesUpAfterCompaction(t *testing.T) {
 	waittest.Until(t, "advertisements", func() bool { return cut.sees(7, hosts...) && hosts[0].sees(7, hosts...) })
 	c.Kill(leader)
 	hosts[0].set(7, 9)
-	hosts[1].leave(7)
+	hosts[1].leaveVNI7()
 	start := time.Now()
 	waittest.Until(t, "changes without the leader", func() bool { return hosts[2].sees(7, hosts...) })
 	t.Logf("changes known %v after the leader was killed", time.Since(start))

@@ -97,7 +97,7 @@ func TestNoHostIsRemovedWhileEtcdIsFull(t *testing.T) {
 	}
 
 	// A network that is created now leads to the restarted host too.
-	healthy.leave(7)
+	healthy.leaveVNI7()
 	healthy.set(7, 2)
 	waittest.Until(t, "the new network has all hosts", func() bool { return healthy.sees(7, hosts...) })
 

@@ -115,11 +115,11 @@ func (p *Plan) freeAddress(kept compare.Addresses, key string, subnet netip.Pref
 		}
 	}
 	name := p.config.networkName(key)
-	settings := fmt.Sprint(p.config.Networks[key].IPAM.Config, p.networks[name].IPAM.Config)
+	settings := []any{p.config.Networks[key].IPAM.Config, p.networks[name].IPAM.Config}
 	for _, s := range p.config.Services {
-		settings += fmt.Sprint(s.Networks[key])
+		settings = append(settings, s.Networks[key])
 	}
-	for _, prefix := range prefixesIn(settings) {
+	for _, prefix := range prefixesIn(fmt.Sprintln(settings...)) {
 		taken[prefix.Addr()] = true
 	}
 	for _, r := range p.rules.List {

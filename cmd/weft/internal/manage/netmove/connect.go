@@ -25,8 +25,7 @@ func (p *Plan) connectAllSteps(n network, forward bool) (list []steps.Step) {
 // isSettled reports whether a member needs no connect, because another program has removed it, or has started it on the
 // new network.
 func (p *Plan) isSettled(m member) bool {
-	_, exists := p.move.memberByID(m.ID)
-	return !exists || p.runs(m) && p.lastSeen[m.ID].AttachedTo(p.name())
+	return !p.move.hasMember(m.ID) || p.runs(m) && p.lastSeen[m.ID].AttachedTo(p.name())
 }
 
 // unlessSettled returns a step that is left out, and does not fail, once its member is settled.

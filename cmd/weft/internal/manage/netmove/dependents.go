@@ -29,10 +29,7 @@ func (p *Plan) checkRestart(ctx context.Context, all []engine.Container) error {
 
 // others returns the watch over the containers that are no members. One that has joined the network is a member now.
 func (p *Plan) others() dependents.Watch {
-	isMember := func(o dependents.Other) bool {
-		_, found := p.move.memberByID(o.ID)
-		return found
-	}
+	isMember := func(o dependents.Other) bool { return p.move.hasMember(o.ID) }
 	isIdle := func(c engine.Container) bool { return !slices.Contains(p.move.running(), c.Name) }
 	return dependents.Watch{
 		Docker: p.options.Docker,

@@ -116,13 +116,9 @@ func (p *Plan) setMembers(containers []engine.Container) {
 	p.move.Members = members
 }
 
-// memberByID returns the present state of a member, unless its container has been removed.
-func (j journal) memberByID(id string) (member, bool) {
-	i := j.indexOf(engine.Container{ID: id})
-	if i < 0 {
-		return member{}, false
-	}
-	return j.Members[i], true
+// hasMember reports whether a container is a member that has not been removed.
+func (j journal) hasMember(id string) bool {
+	return j.indexOf(engine.Container{ID: id}) >= 0
 }
 
 // hasFinished reports whether a container has run since the stop, and has ended with success, as a job does. A server
