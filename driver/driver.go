@@ -151,8 +151,8 @@ type network struct {
 
 	// These flags are atomic because CreateEndpoint or a reconciliation uses them before it locks the network.
 	//
-	// isNew is set if a user has created the network since this process started. Then no container has run on it
-	// under an earlier release.
+	// isNew is set if a user has created the network since this process started. Then no container depends on an option
+	// that weft refuses in new input.
 	isNew atomic.Bool
 	// linkUnseen is set from the plugin's start until the parent or existing bridge is found; see awaitLink.
 	linkUnseen atomic.Bool

@@ -129,8 +129,8 @@ func (d *Driver) Publish(ctx context.Context, req plugin.ProgramExternalRequest,
 }
 
 // Unchecked reports whether the containers with these endpoints run without anti-spoofing rules: their network turned
-// the rules off, or a release without them created it. It must be called before the network is created again. It
-// returns false if the firewall has no trace of the network, for example after a flush.
+// the rules off, or has no setting for them. It must be called before the network is created again. It returns false if
+// the firewall has no trace of the network, for example after a flush.
 func (d *Driver) Unchecked(ctx context.Context, endpoints []string) (bool, error) {
 	have, err := d.kernel.Owned(ctx)
 	if err != nil || have.NoFrames {

@@ -12,9 +12,8 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// A side record extends the record of a network or an endpoint under a key of its own, because earlier releases reject
-// unknown fields but ignore unknown keys. It can outlive its owner after a crash, or if an earlier release deletes the
-// owner. The next start then deletes it.
+// A side record extends the record of a network or an endpoint under a key of its own. It can outlive its owner after a
+// crash. The next start then deletes it.
 
 // networkSideRecord is a kind of side record of a network.
 type networkSideRecord struct {

@@ -182,7 +182,7 @@ func (d *Driver) confirmEndpointLocked(ctx context.Context, n *network, e *endpo
 }
 
 // cutOffLocked deletes the container's interface. From then on, the endpoint is like any other that has lost its link,
-// also for the next process and for earlier releases.
+// also for the next process.
 // The caller holds e.mu.
 func (d *Driver) cutOffLocked(ctx context.Context, n *network, e *endpoint, o ownership) error {
 	have, err := d.kernel.Owned(ctx)

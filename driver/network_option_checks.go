@@ -13,7 +13,7 @@ import (
 )
 
 // isNewNetwork reports whether a user has just typed the options of a request. Only then may weft refuse a value that
-// an earlier release accepted. A swarm sends the options of its networks whenever a node needs one, and
+// an existing network may have. A swarm sends the options of its networks whenever a node needs one, and
 // `weft network update` sends those of the network that it replaces.
 func (d *Driver) isNewNetwork(req wire.CreateNetworkRequest) bool {
 	_, restored := req.Options[plugin.OptionRestored]
@@ -33,8 +33,7 @@ func (d *Driver) createAsMeant(ctx context.Context, req wire.CreateNetworkReques
 	}
 	err := d.createFromRequest(ctx, respelled)
 	if err != nil && !record.Equal(respelled.Options, req.Options) {
-		// An earlier release may have created the network, with options that are valid only in that release's
-		// interpretation.
+		// The network may exist already, with options that are valid only as they were typed.
 		return d.createFromRequest(ctx, req)
 	}
 	return err
@@ -60,7 +59,7 @@ func (d *Driver) createNewNetwork(ctx context.Context, typed, respelled wire.Cre
 
 // checkEndpointMisreads refuses, on a new network, an endpoint option that does not mean what it seems to. On other
 // networks, it only warns: the engine sends the options again at each start of a container, which may have run with
-// them under an earlier release.
+// them before.
 func (d *Driver) checkEndpointMisreads(n *network, req plugin.CreateEndpointRequest) error {
 	allowed, _ := req.Options["allowed_addresses"].(string)
 	err := record.CheckAllowedAddresses(allowed)

@@ -13,9 +13,9 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// An existing overlay can have egress=engine and a policy that limits traffic with the outside: it is a swarm's, an
-// earlier release has created it, or another host has set the policy. It switches to egress=driver when its next
-// container starts. Running containers keep their interface on docker_gwbridge, which only the engine can remove.
+// An existing overlay can have egress=engine and a policy that limits traffic with the outside: it is a swarm's, it was
+// stored that way, or another host has set the policy. It switches to egress=driver when its next container starts.
+// Running containers keep their interface on docker_gwbridge, which only the engine can remove.
 
 // needsDriverEgress reports whether egress=engine bypasses a part of a network's policy.
 func needsDriverEgress(n record.Network) bool {

@@ -11,9 +11,9 @@ import (
 )
 
 // parentAsStored returns the value of parent= from which this host chooses its link. The value differs from the user's
-// if the user's list names this host inexactly, such as H11 for h11. Earlier releases then used the list's default link
-// (*). A swarm's network keeps the default link. A restored network, which any release may have created, keeps the
-// default link if the link listed for this host is missing.
+// if the user's list names this host inexactly, such as H11 for h11. An existing network with such a list may be on the
+// list's default link (*). A swarm's network keeps the default link. A restored network keeps the default link if the
+// link listed for this host is missing.
 func (d *Driver) parentAsStored(ctx context.Context, n record.Network, req wire.CreateNetworkRequest) (string, error) {
 	option := n.Options.Parent
 	inexact, ok := plugin.FindInexactHost(option, d.hostName)

@@ -130,8 +130,8 @@ func (d *Driver) trackAdoptedPolicy(ctx context.Context, id string, ofOptions po
 	}
 }
 
-// TrackPolicies records the containers that run under policies of `weft policy set`, which an earlier release may have
-// started, and advertises the saved policies. It must run after the IPAM has loaded its pools.
+// TrackPolicies records the containers that run under policies of `weft policy set`, in case they have no record yet,
+// and advertises the saved policies. It must run after the IPAM has loaded its pools.
 func (d *Driver) TrackPolicies(ctx context.Context) error {
 	d.change.Lock()
 	defer d.change.Unlock()

@@ -109,7 +109,7 @@ func (i *IPAM) chooseClient(ctx context.Context, p *pool, r addressRequest, key 
 	reservation, _ := p.Reservation(name)
 	slotOrigin := p.slotOriginLocked(r)
 	p.mu.Unlock()
-	if r.former.IsValid() && !i.clients.Stored(name) { // the name had a client under a release that recorded none
+	if r.former.IsValid() && !i.clients.Stored(name) { // the name had a client, of which there is no record
 		slotOrigin = ""
 	}
 	c := i.clients.Choose(ctx, dhcpclients.Request{

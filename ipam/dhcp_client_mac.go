@@ -40,7 +40,8 @@ func (i *IPAM) useChosenMAC(ctx context.Context, q *leaseRequest) {
 	}
 	own := q.record.Station.MAC
 	mac := i.chosenMACs.Get(macText(own)).MAC
-	// The server knows an idle lease by its MAC address, also one of an earlier release or of an ended reservation.
+	// The server knows an idle lease by its MAC address, also if that is not recorded as chosen, or is from an ended
+	// reservation.
 	if idle, ok := q.pool.savedLeases()[q.record.Key]; ok && bytes.Equal(idle.Station.DUID, q.record.Station.DUID) {
 		if reservation := q.pool.reservationOf(q.record.Key); reservation.MAC == [6]byte{} {
 			mac = cmp.Or(mac, idle.Station.MAC)

@@ -84,9 +84,9 @@ func (i *IPAM) writeRebinding(ctx context.Context, p *pool, name string, a netip
 // longestRequest is longer than the engine waits for an address.
 const longestRequest = time.Minute
 
-// rebindLoaded moves the names of a newly loaded pool that have stayed behind after a conflict, as they do up to release
-// 1.1.0. Only the history says which container has such an address. holders has the names in the address records on
-// disk: the user has forgotten or renamed those without a binding.
+// rebindLoaded moves the names of a newly loaded pool whose stored bindings have stayed behind after a conflict. Only
+// the history says which container has such an address. holders has the names in the address records on disk: the user
+// has forgotten or renamed those without a binding.
 func (i *IPAM) rebindLoaded(ctx context.Context, p *pool, holders map[holding]string) {
 	for _, t := range i.history.OpenWithName(p.Space, p.Prefix) {
 		if t.As == string(allocator.Auto) && holders[holding{p, t.Address}] == "" {

@@ -152,7 +152,7 @@ func (i *IPAM) applySavedBindings(ctx context.Context, p *pool, r *addressReques
 	first, last := r.id.Auto()
 	for _, e := range entries {
 		switch {
-		case generatedname.Match(e.Name): // earlier releases keep these too
+		case generatedname.Match(e.Name): // stored entries may have such names
 		case e.Name != r.name:
 			r.boundToOthers[e.Address] = true
 		case !e.Address.Less(first) && !last.Less(e.Address): // an address outside the range may belong to another network that shares the subnet

@@ -66,9 +66,9 @@ func (p program) reportSecretRemoval(result overlay.SecretResult) error {
 	return nil
 }
 
-// secretStep sends the password for one step of `weft secret`; data is the content of the password file. Earlier
-// releases added the file's raw bytes as the password, byte order mark included. So the steps "use" and "remove" try
-// the raw bytes too.
+// secretStep sends the password for one step of `weft secret`; data is the content of the password file. A stored key
+// may be derived from the file's raw bytes, byte order mark included. So the steps "use" and "remove" try the raw bytes
+// too.
 func secretStep(step string, data []byte, send func(password string) (overlay.SecretResult, error)) (overlay.SecretResult, error) {
 	raw := strings.TrimRight(string(data), "\r\n")
 	password := strings.TrimRight(string(decodePassword(data)), "\r\n")

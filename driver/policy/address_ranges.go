@@ -7,9 +7,8 @@ import (
 	"github.com/weftnet/weft/internal/input"
 )
 
-// An IPv4 range such as 192.168.1.200-220 is also a valid name of a group, and earlier releases read it as one. Their
-// rules are stored, and their hosts still advertise them, so ParseRules returns such a group too. The functions in this
-// file turn it into addresses:
+// An IPv4 range such as 192.168.1.200-220 is also a valid name of a group, and a stored or advertised rule may have it
+// as one. So ParseRules returns such a group too. The functions in this file turn it into addresses:
 //
 //   - In deny rules, the range always applies, because that only blocks more. The rule keeps its text, since hosts
 //     compare policies by their text.

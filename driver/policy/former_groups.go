@@ -6,7 +6,7 @@ import (
 )
 
 // A former group is one whose deny rules match a container, and whose allow rules do not. In a list of groups, it has a
-// prefix that users cannot type. Release 1.0.0 stores and forwards it as a group that no rule names.
+// prefix that users cannot type.
 const (
 	formerPrefix = "_"
 	// allFormer stands for every group, if a list has no room for the former ones.

@@ -111,8 +111,8 @@ func (c existingPorts) partOf(w Wish, port uint16) (reused []record.PublishedPor
 	return reused, rest
 }
 
-// findRange finds a range in a record that lists each port separately, and leaves the record as it is. Such a record is
-// from a release without ranges, or was rebuilt from the kernel.
+// findRange finds a range in a record that lists each port separately, and leaves the record as it is. A record that
+// was rebuilt from the kernel has that form, and a stored one may have it.
 func (c existingPorts) findRange(w Wish) []record.PublishedPort {
 	if reused, rest := c.partOf(w, w.first); len(reused) > 0 && len(rest.targets) == 0 {
 		return reused

@@ -10,10 +10,10 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// Earlier releases accepted some values with another meaning than their author had in mind: an address range as the
-// name of a group, a list as the name of one interface. A swarm sends the options of such networks again, and they must
-// load with the effect that they had. So ParseNetworkOptions keeps that reading. The options of a new network go
-// through RespellOptions before parsing, and through CheckNewOptions afterwards.
+// An existing network may have values with another meaning than their author had in mind: an address range as the name
+// of a group, a list as the name of one interface. A swarm sends the options of such networks again, and they must load
+// with the effect that they had. So ParseNetworkOptions keeps that reading. The options of a new network go through
+// RespellOptions before parsing, and through CheckNewOptions afterwards.
 
 // RespellOptions returns the Options of CreateNetwork with values that ParseNetworkOptions reads as the user meant
 // them. Invalid values stay as they are.

@@ -41,7 +41,7 @@ func setBridge(s *settings, v string) error {
 }
 
 // setTrusted parses interfaces separated by colons, as the built-in driver does, or by commas or spaces. "eth0,eth1" is
-// also a valid name of a single interface, and earlier releases stored it as such: see [RespellOptions].
+// also a valid name of a single interface, and a stored network may have it as such: see [RespellOptions].
 func setTrusted(s *settings, v string) error {
 	s.Trusted = strings.Split(v, ":")
 	err := checkLinkNames(s.Trusted)

@@ -71,8 +71,8 @@ type Subnet struct {
 func (s Subnet) Shared() bool { return s.Space != "" && s.Space[0] != '/' }
 
 // RouterName returns the key in Aux for the containers' gateway of a family, if that is a different device from
-// Gateway. Users type only the key's first word, such as DefaultGatewayIPv4. Earlier releases stored that word as the
-// key and ignored its address. The longer key ensures that networks from those releases keep their gateway.
+// Gateway. Users type only the key's first word, such as DefaultGatewayIPv4. A stored network may have that word alone
+// as a key, whose address is not its gateway. The longer key ensures that such a network keeps its gateway.
 func RouterName(f Family) string {
 	return fmt.Sprintf("DefaultGatewayIPv%d, the containers' gateway", f)
 }

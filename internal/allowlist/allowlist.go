@@ -60,7 +60,7 @@ func (l List) String() string {
 }
 
 // Parse parses names, addresses, subnets and address ranges, separated by commas, spaces or lines. A short range such
-// as 10.0.0.1-9 is also a valid name, and earlier releases stored it as a name: see [List.ExpandRanges].
+// as 10.0.0.1-9 is also a valid name, and a stored list may have it as a name: see [List.ExpandRanges].
 func Parse(v string) (List, error) {
 	if strings.Contains(v, "#") {
 		return nil, errors.New("has a #, but the list cannot have comments; put them above the option")

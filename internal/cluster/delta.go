@@ -110,8 +110,8 @@ func digest(list []Endpoint) (sum uint64) {
 	return sum
 }
 
-// digest returns the first 64 bits of the SHA-256 of an endpoint. It omits Draining, so that releases without that
-// field compute the same digest.
+// digest returns the first 64 bits of the SHA-256 of an endpoint. It omits Draining. Hosts compare digests, so the
+// fields that count must never change.
 func (e Endpoint) digest() uint64 {
 	b := binary.BigEndian.AppendUint64(append(make([]byte, 0, 128), e.MAC[:]...), e.Timestamp)
 	for _, a := range append([]netip.Addr{e.Service, e.Shared, e.Own}, e.Addrs...) {

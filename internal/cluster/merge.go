@@ -51,10 +51,10 @@ func (t *Table) Reports() []Report {
 // advertisement is this host's own, from state that a restart lost, Merge supersedes it with a later version.
 func (t *Table) Merge(k Report) (fresh bool, err error) { return t.merge(k, false) }
 
-// Restore merges a report that this host saved. It validates it like any other, because an older release may have
-// accepted more. A host that was unreachable when the report was saved counts as unreachable ever since. For any other
-// host, the time is unknown. If the date was set back since, the advertisement counts as the oldest possible one, so
-// that traffic to its containers goes on.
+// Restore merges a report that this host saved. It validates it like any other, because a stored report may break a
+// rule that is checked now. A host that was unreachable when the report was saved counts as unreachable ever since. For
+// any other host, the time is unknown. If the date was set back since, the advertisement counts as the oldest possible
+// one, so that traffic to its containers goes on.
 func (t *Table) Restore(k Report) error {
 	switch {
 	case k.Unreachable == 0:

@@ -70,7 +70,7 @@ func (p Advertisement) checkSpaces() error {
 // Apart describes how the address spaces of a network differ between this host, p, and another host, o. It returns ""
 // if they agree. With different spaces, both hosts may allocate the same address.
 func (p Advertisement) Apart(o Advertisement) string {
-	if len(p.Spaces) != len(o.Spaces) { // an older release does not advertise address spaces
+	if len(p.Spaces) != len(o.Spaces) { // an advertisement may have no address spaces
 		return ""
 	}
 	option := func(name string) string {

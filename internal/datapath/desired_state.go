@@ -71,7 +71,7 @@ type Bridge struct {
 	// and weft never changes or removes it.
 	Existing bool
 	// Down means that another program set the bridge down. Open means that the bridge lacks the tc filter against
-	// 127.0.0.0/8, as bridges from older versions do, so only nftables drops such packets. Only Kernel.Owned sets them.
+	// 127.0.0.0/8, so only nftables drops such packets. Only Kernel.Owned sets them.
 	Down, Open bool
 }
 

@@ -149,7 +149,7 @@ func (f *forwarding) stop(d *datapath.Done) error {
 }
 
 // isOurs reports whether weft has turned forwarding on. Others write 2 as well, so that takes a second proof: the
-// signature, or the set yielding for a 2 that release 1.2.0 or a crash has left unsigned.
+// signature, or the set yielding for a 2 that is unsigned, as after a crash.
 func (f *forwarding) isOurs(state sysctl.ForwardingState) bool {
 	if state.Signed() {
 		return true

@@ -18,8 +18,8 @@ var (
 	noGuard = guard{}
 	// yieldingGuard belongs to a 2 that weft wrote. It ends when somebody else writes the sysctl.
 	yieldingGuard = guard{ruleset.SetGuard, ruleset.SetYielding}
-	// fixedGuard belongs to a 1 that weft wrote, in an earlier release or because of Config.Unguarded. Others may have
-	// written 1 since, so forwarding stays on. It becomes liftedGuard while no container needs forwarding.
+	// fixedGuard belongs to a 1 that weft wrote, as with Config.Unguarded. Others may have written 1 since, so
+	// forwarding stays on. It becomes liftedGuard while no container needs forwarding.
 	fixedGuard  = guard{ruleset.SetGuard}
 	liftedGuard = guard{ruleset.SetGuard, ruleset.SetLifted}
 )

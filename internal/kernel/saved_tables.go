@@ -13,8 +13,8 @@ import (
 // DropSavedGuard is for the first start after a boot, before Renew. A guard then comes from a saved firewall, and does
 // not mean that weft has turned forwarding on. DropSavedGuard deletes it with its tables, which are just as stale.
 //
-// It does nothing if the instance has links. It has run in this boot then, with other records or as a release that
-// stores no boot ID.
+// It does nothing if the instance has links. It has run in this boot then, with other records or without storing a boot
+// ID.
 func (k *Kernel) DropSavedGuard(ctx context.Context) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -81,7 +81,7 @@ func sameHost(a, b string) bool {
 }
 
 // InexactHost is an entry that names a host in another spelling than its own, in a list that has a different value for
-// all other hosts. Earlier releases compared names exactly, so their networks have the value for all others.
+// all other hosts. An existing network with such an entry may have the value for all others.
 type InexactHost struct {
 	HostValue
 	Others string // Others is the value for all other hosts.

@@ -45,7 +45,7 @@ func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, genera
 	client, clientHasGrant := l.Station, l.granted() && l.Lease.Renew != unconfirmedRenew
 	b.Unlock()
 	a := l.Lease.Address.Addr()
-	if clientHasGrant { // an earlier release may have obtained the lease, and recorded no identity
+	if clientHasGrant { // a stored lease may have no record of the identity to which it was granted
 		b.host.RecordGrant(ctx, a, client)
 	}
 	if send {

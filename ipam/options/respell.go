@@ -10,9 +10,9 @@ import (
 	"github.com/weftnet/weft/internal/input"
 )
 
-// respell normalizes the value of an option to the spelling that every release reads: 720h for 30d, true for yes.
-// Records have this spelling, so an earlier release can load them, and hosts that compare their options agree. A value
-// stays as typed if it is already valid in that spelling, or invalid in every spelling.
+// respell normalizes the value of an option to one spelling: 720h for 30d, true for yes. Records have this spelling, so
+// hosts that compare their options agree. A value stays as typed if it is already valid in that spelling, or invalid in
+// every spelling.
 func respell(key, value string) string {
 	word, _, forOne := strings.Cut(key, ".")
 	switch {

@@ -8,8 +8,8 @@ import (
 const (
 	// tenantLocal starts the name of a tenant's space on one host.
 	tenantLocal = "tenant="
-	// tenantShared joins the names of a shared space and a tenant. The result passes CheckName, because hosts with
-	// earlier releases read it in etcd and in advertisements.
+	// tenantShared joins the names of a shared space and a tenant. The result passes CheckName, because other hosts
+	// read it as a space's name in etcd and in advertisements.
 	tenantShared = "..tenant-"
 )
 

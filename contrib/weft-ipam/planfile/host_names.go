@@ -6,8 +6,7 @@ import (
 	"github.com/weftnet/weft/internal/ipamapi"
 )
 
-// In the file, an entry of "hosts" is "ID": "NAME KEY". The name has no field of its own, because earlier releases
-// refuse a plan with unknown fields.
+// In the file, an entry of "hosts" is "ID": "NAME KEY".
 
 // splitHostNames moves the names out of the entries of Hosts, as they were read from the file.
 func (n *Network) splitHostNames() {

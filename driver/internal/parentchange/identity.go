@@ -57,7 +57,8 @@ func Identify(ctx context.Context, h Host, n record.Network, stored Identity) (I
 }
 
 // identityOf returns the identity to search for. A link with the name and the MAC address with which the network was
-// created comes first, wherever the network has been since: an earlier release may have moved it to another segment.
+// created comes first, wherever the network has been since: the stored identity may be that of a link in another
+// segment.
 func identityOf(ctx context.Context, h Host, n record.Network, stored Identity) (Identity, error) {
 	id := stored
 	id.Name = cmp.Or(id.Name, n.Parents[0].Name)

@@ -2,7 +2,7 @@ package routerchange
 
 import "net/netip"
 
-// Record is stored beside a LAN network. A network of release 1.0.0 has the zero Record.
+// Record is stored beside a LAN network. A network that was stored without one has the zero Record.
 type Record struct {
 	Version int
 	// Follow is nil if the network was created with a gateway, and without the option follow_router.

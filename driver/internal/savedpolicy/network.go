@@ -43,7 +43,7 @@ func (all Networks) has(key string) bool {
 // fingerprint has digests of what the user wrote about a network.
 type fingerprint struct {
 	Settings string // all but the policy
-	// Policy is the policy of the options. It is "" if `weft policy set` had replaced that under an earlier release.
+	// Policy is the policy of the options. It is "" if `weft policy set` had replaced that before it was recorded.
 	Policy string `json:",omitempty"`
 }
 

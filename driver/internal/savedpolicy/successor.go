@@ -171,7 +171,7 @@ func (e entry) awaitsContainer(n record.Network, name string) bool {
 
 // awaitsSuccessor reports whether any network may yet get the entry's policy.
 func (e entry) awaitsSuccessor(key string, all Networks) bool {
-	if e.Removed == nil { // The network had no policy in the end, or an earlier release has removed it.
+	if e.Removed == nil { // The network had no policy in the end, or its removal was not recorded.
 		return false
 	}
 	for _, c := range e.Containers {

@@ -65,8 +65,8 @@ func (t *Table) ChosenSubnets(n Network) (subnets []netip.Prefix, otherIPAM bool
 	return subnets, len(s.fixedSubnets(&grant{AutomaticPools: allAddresses}, n)) < len(subnets)
 }
 
-// inheritableSubnets returns the subnets by which a later network can replace n. Earlier releases did not record who
-// chose a subnet of weft's IPAM. For their networks, it is enough that the user writes it for the later one.
+// inheritableSubnets returns the subnets by which a later network can replace n. A stored network may lack the record
+// of who chose a subnet of weft's IPAM. Then it is enough that the user writes the subnet for the later network.
 func (s *state) inheritableSubnets(g *grant, n Network) []netip.Prefix {
 	if _, recorded := s.fixed[n.ID]; !recorded && n.OwnIPAM && !swarm.IsNetwork(n.ID) {
 		return n.pools()

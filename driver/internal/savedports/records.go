@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// Earlier releases ignore the records with these prefixes, but would refuse a new field in the others.
+// These prefixes start the keys of the records that say who may get saved ports.
 const (
 	GrantsPrefix = "port-grants/"   // The container's name follows.
 	fixedPrefix  = "fixed-subnets/" // The network's ID follows.

@@ -11,8 +11,8 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// Recover completes the records that a crash or an earlier release has left: it deletes those of deleted networks, and
-// gives each port a grant. containers has the endpoints of each running container.
+// Recover completes the stored records, as after a crash: it deletes those of deleted networks, and gives each port a
+// grant. containers has the endpoints of each running container.
 func (t *Table) Recover(ctx context.Context, networks Networks, containers [][]record.Endpoint) error {
 	return t.update(ctx, func(s *state) {
 		maps.DeleteFunc(s.saved, func(id string, _ map[string][]record.Mapping) bool { return networks[id].ID == "" })

@@ -3,13 +3,13 @@ package swarmrecord
 
 import "time"
 
-// Prefix starts the key of a Record. The network's ID follows. Earlier releases ignore these records.
+// Prefix starts the key of a Record. The network's ID follows.
 const Prefix = "swarm-network/"
 
 // Record has what a node needs to drop a swarm's network that the engine no longer knows.
 type Record struct {
 	Version int
-	// Created is that of the network's record. If they differ, an earlier release has created the network again.
+	// Created is that of the network's record. If they differ, the network has been created again since.
 	Created time.Time
 	Boot    string // the ID of the boot in which the engine had the network
 	// EngineVisible means that the plugin could see that this engine was running.

@@ -19,7 +19,7 @@ func splitQuery(questions []dns.Question, size int) [][]byte {
 }
 
 // splitResponse packs a multicast response into packets of at most size bytes. If it takes several, the additional
-// records become answers, so that no packet is without one.
+// records become answers, so that each packet has an answer.
 func splitResponse(m *dns.Msg, size int) [][]byte {
 	if whole := packResponse(m, nil); fits(whole, size) {
 		return [][]byte{whole}

@@ -14,7 +14,7 @@ import (
 )
 
 // departurePrefix begins a request which says that a host is gone for good. The host's ID follows. The response repeats
-// the request. Older releases do not respond.
+// the request.
 const departurePrefix = "departed "
 
 const (

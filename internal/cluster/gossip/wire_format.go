@@ -329,7 +329,7 @@ func (r *reader) prefixes() (list []netip.Prefix) {
 	return list
 }
 
-// ports reads a list of published ports. A host of an older release omits the list.
+// ports reads a list of published ports. The list is optional at the end of the data.
 func (r *reader) ports() (list []cluster.Port) {
 	if len(r.rest) == 0 {
 		return nil
@@ -340,7 +340,7 @@ func (r *reader) ports() (list []cluster.Port) {
 	return list
 }
 
-// names reads a list of strings. A host of an older release omits the list.
+// names reads a list of strings. The list is optional at the end of the data.
 func (r *reader) names() (list []string) {
 	if len(r.rest) == 0 {
 		return nil
@@ -368,7 +368,7 @@ func (r *reader) known() (k cluster.Report) {
 			p.Cipher = cluster.Cipher{Key: datapath.Key(r.take(len(datapath.Key{}))), Endpoint: netip.AddrPortFrom(r.addr(), r.uint16())}
 		}
 		if len(r.rest) == 0 {
-			return // a host of an older release sends no further fields
+			return // the remaining fields are optional
 		}
 		k.Base = r.uint64()
 		if k.Base != 0 {

@@ -72,8 +72,8 @@ func (c nftForward) insert(ctx context.Context, at int, rule acceptRule) error {
 	})
 }
 
-// convert rewrites the rules as weft writes them, in one transaction, if a saved firewall or an earlier release has
-// left them in another form.
+// convert rewrites the rules as weft writes them, in one transaction, if they have another form, as after a saved
+// firewall is loaded.
 func (c nftForward) convert(ctx context.Context, rules ...acceptRule) error {
 	return c.edit(ctx, func(have []kernelRule) (changes []ruleChange) {
 		for _, found := range have {
@@ -96,8 +96,8 @@ func (c nftForward) conversionOf(found kernelRule, rules []acceptRule) (acceptRu
 			return rule, true
 		}
 	}
-	// This rule keeps iptables from listing the chain, so it cannot wait for its own instance. nft 1.0.6 saves that of
-	// release 1.1.0 without the comment.
+	// This rule keeps iptables from listing the chain, so it cannot wait for its own instance. nft 1.0.6 saves it
+	// without the comment, if that is in a match of xt_comment.
 	established := acceptRule{comment: cmp.Or(found.comment, rules[0].comment), established: true}
 	return established, instanceComment.MatchString(established.comment) && hasForm(established.nftExprs())
 }

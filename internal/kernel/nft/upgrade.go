@@ -62,7 +62,7 @@ func (f *Firewall) RenewUnused(ctx context.Context) error {
 }
 
 // replacedValuesLocked returns the existing elements, other than zones, to which need gives another value.
-// For example, release 1.0.0 gives a container with former groups the class of those without groups.
+// For example, the tables of another version may have a container in another class.
 func (f *Firewall) replacedValuesLocked(need []datapath.Element) (replaced []datapath.Element) {
 	byKey := map[datapath.Element]datapath.Element{}
 	for _, e := range need {

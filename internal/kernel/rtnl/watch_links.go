@@ -132,7 +132,7 @@ func (l *Links) movesHost(m netlink.Message) bool {
 	}
 }
 
-// ofNetwork reports whether a link exists as long as its network, unlike the links of containers.
+// ofNetwork reports whether a link belongs to a network, and not to a container.
 func (l Link) ofNetwork() bool {
 	return l.Kind != "veth" && (l.Kind != kindMacvlan && l.Kind != kindIPvlan || strings.HasPrefix(l.Name, datapath.HostSubInterfacePrefix))
 }

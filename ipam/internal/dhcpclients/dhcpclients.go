@@ -2,8 +2,7 @@
 // the name and from the space in which the client was first used. Spaces are numbered in the order in which networks are
 // created, so the client has to follow the name into other spaces of its LAN.
 //
-// A name has several clients only if it was on several networks at once, or on several LANs. Earlier releases ignore the
-// records.
+// A name has several clients only if it was on several networks at once, or on several LANs.
 package dhcpclients
 
 import (
@@ -170,8 +169,8 @@ func (t *Table) Stored(name string) bool {
 	return r != nil && r.saved != nil
 }
 
-// Adopt notes that a name has an address with the client that originates in the pool's own space, as always under
-// earlier releases. The record is written at the name's next request, or when the network is removed.
+// Adopt notes that a name has an address with the client that originates in the pool's own space, as every name without
+// a record does. The record is written at the name's next request, or when the network is removed.
 func (t *Table) Adopt(k space.Pool, name string, a netip.Addr) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -183,7 +182,7 @@ func (t *Table) Adopt(k space.Pool, name string, a netip.Addr) {
 }
 
 // ForgetHostClients deletes the selected clients of a name, except those that all nodes share, and reports whether there
-// were any. The record stays, so that no client of an earlier release is assumed for the name.
+// were any. The record stays, so that no unrecorded client is assumed for the name.
 func (t *Table) ForgetHostClients(ctx context.Context, name string, selected func(Client) bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

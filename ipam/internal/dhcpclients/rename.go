@@ -32,8 +32,8 @@ func (r *record) copies() (list []Client) {
 }
 
 // Rename hands the clients of a name to another name, which loses its own on the same links and in the given spaces.
-// The change applies only if its write succeeds. The first name keeps an empty record, so that no client of an earlier
-// release is assumed for it.
+// The change applies only if its write succeeds. The first name keeps an empty record, so that no unrecorded client is
+// assumed for it.
 func (t *Table) Rename(ctx context.Context, from, to string, spaces []string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -50,8 +50,8 @@ func (l *Ledger) spareOfGeneratedNamesLocked(h *ledgerRecord, q request, share u
 	return h.Map.Spare(l.host, within, used, most)
 }
 
-// topUp requests the rest of this host's fair share if it owns less than half of it, as in a network of an earlier
-// release. It does so once in each process, because repeated requests would drain a host whose blocks are nearly full.
+// topUp requests the rest of this host's fair share if it owns less than half of it, as a stored division may have it.
+// It does so once in each process, because repeated requests would drain a host whose blocks are nearly full.
 func (l *Ledger) topUp(ctx context.Context, reachable map[string]string) error {
 	if l.toppedUp || !l.in.Has(l.key) || !l.knowsAll(reachable) {
 		return nil

@@ -35,7 +35,7 @@ type request struct {
 	Sub  netip.Prefix `json:",omitzero"`
 	Kept bool         `json:",omitempty"`
 	// Generated is like Kept, but only for generated names. Without it, an owner gives their addresses only down to its
-	// share. Releases up to 1.1.0 ignore it.
+	// share.
 	Generated bool `json:",omitempty"`
 	// Avoid has the addresses that the sender keeps for the names of a removed network.
 	Avoid []netip.Addr `json:",omitempty"`

@@ -1,7 +1,5 @@
 // Package pins stores the addresses of `weft address pin`. Docker records which container has such an address, and
 // requests it explicitly. A pin keeps it from all other requests, and outlives its network.
-//
-// Earlier releases ignore the records.
 package pins
 
 import (

@@ -89,7 +89,7 @@ func Read(k space.Pool, r records.Pool) (Terms, error) {
 		if slices.ContainsFunc(t.parts, next.meets) {
 			return t, fmt.Errorf("ip-range %s overlaps another", sub)
 		}
-		// Records of earlier releases do not say which network set the options, so any network may have set them.
+		// If the record does not say which network set the options, any network may have set them.
 		next.gave = len(r.Options) > 0 && len(r.Gave) == 0 || slices.Contains(r.Gave, sub)
 		t.parts = append(t.parts, next)
 	}

@@ -17,8 +17,8 @@ func (s *Stock) SetStatic(ctx context.Context, a netip.Addr, static bool) error 
 	return s.saveGrant(ctx, a, func(g *grant) { g.static = static })
 }
 
-// IsStatic reports whether an address is held for --ip. In the records of earlier releases, only the pool's allocator b
-// says so. The pool's lock is held.
+// IsStatic reports whether an address is held for --ip. If no static record lists the address, only the pool's
+// allocator b says so. The pool's lock is held.
 func (s *Stock) IsStatic(b *allocator.Book, a netip.Addr) bool {
 	return s.snapshot().Grants[a].static || allocator.IsNumber(b.At(a).Name)
 }

@@ -11,8 +11,7 @@ import (
 
 const staticKeys = "ipam/server-static/" // the prefix of the keys of staticRecord; the rest is as for keys
 
-// staticRecord lists a Stock's addresses that are held for --ip. It is a record of its own, because earlier releases
-// ignore an unknown key, but do not start with an unknown field.
+// staticRecord lists a Stock's addresses that are held for --ip.
 type staticRecord struct {
 	Version   int
 	Addresses []netip.Addr

@@ -2,8 +2,7 @@
 // gets it again in the next network with that subnet and parent. `docker compose down` removes a project's networks,
 // and `up` creates new ones.
 //
-// An entry is a preference, not an assignment: whoever requests the address may have it. Earlier releases ignore the
-// records.
+// An entry is a preference, not an assignment: whoever requests the address may have it.
 package savedbindings
 
 import (
@@ -26,7 +25,7 @@ import (
 const (
 	// prefix starts the key of an entry's record. The pool, a slash and the name follow.
 	prefix = "ipam/kept/"
-	// tenantPrefix replaces prefix for the pools of tenants, whose IDs earlier releases would refuse to load.
+	// tenantPrefix replaces prefix for the pools of tenants.
 	tenantPrefix = "ipam/tenant-kept/"
 	// DefaultTime is how long an entry lasts if the network did not have the option keep.
 	DefaultTime = 30 * 24 * time.Hour

@@ -33,7 +33,7 @@ const (
 	maxReplies = 256
 )
 
-// These are the first bytes of an MTU probe and of its reply. Earlier releases ignore both messages.
+// These are the first bytes of an MTU probe and of its reply.
 const (
 	typeProbe      = 2
 	typeProbeReply = 3

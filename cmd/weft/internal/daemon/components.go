@@ -132,8 +132,8 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 	return p, nil
 }
 
-// adoptRecords checks that this release and this instance may use the records, and updates those that come from an
-// earlier release or another machine.
+// adoptRecords checks that this release and this instance may use the records, and updates those that are incomplete or
+// come from another machine.
 func (p *components) adoptRecords(ctx context.Context, s Settings, log *logrus.Logger) error {
 	// Recovery stops before it changes anything if a newer release wrote a record.
 	if err := cmp.Or(driver.Readable(ctx, p.weft, p.run), ipam.Readable(ctx, p.weft)); err != nil {

@@ -1,7 +1,7 @@
 // Package daemon is the running plugin, `weft serve`.
 //
 // It owns the settings, the wiring of driver, IPAM, cluster and kernel, the start and the shutdown, the instance lock,
-// the backup of the records in the kernel, the state of earlier releases, and the handlers and messages of the admin
+// the backup of the records in the kernel, state without an instance record, and the handlers and messages of the admin
 // socket. It decides nothing about networks.
 //
 // The daemon first listens and then recovers its state: Docker tries to connect for 9 s only, while calls can wait.

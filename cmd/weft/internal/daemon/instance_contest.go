@@ -90,7 +90,7 @@ func (p *components) lockInstance(ctx context.Context, s Settings, boot string, 
 			break
 		}
 		var other LockClaim
-		known := json.Unmarshal(held.Claim, &other) == nil // An earlier release or an exiting process sends no claim.
+		known := json.Unmarshal(held.Claim, &other) == nil // The holder may send no claim, as when it is exiting.
 		switch {
 		case known && own.beats(other):
 			kernel.RequestLockRelease(ctx, s.instance)

@@ -192,7 +192,7 @@ func (p *components) restoreBackup(ctx context.Context, instance, boot string, l
 }
 
 // matchesKernel reports whether every container link in the kernel has a record, and every recorded bridge is in
-// the kernel. An earlier release, which ignores the backup, may have run since it was written.
+// the kernel. Otherwise, networks or containers have changed since the backup was written.
 func (c recordsBackup) matchesKernel(ctx context.Context, instance string, log logrus.FieldLogger) (bool, error) {
 	k, err := kernel.New(kernel.Config{Instance: instance, Log: log})
 	if err != nil {

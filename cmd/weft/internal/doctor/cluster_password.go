@@ -41,8 +41,8 @@ func (f Facts) exposedKeys() (list []health.Finding) {
 	return list
 }
 
-// keysFromBeforePassword reports the networks whose options have a key although the swarm has a password. Releases up to
-// 1.3.0 stored that key and sent with it, so `weft secret prune` would revoke the password instead.
+// keysFromBeforePassword reports the networks whose options have a key although the swarm has a password. A node may
+// have stored that key as the one to send with, so `weft secret prune` would revoke the password instead.
 func (f Facts) keysFromBeforePassword() (list []health.Finding) {
 	if f.Engine == nil {
 		return nil

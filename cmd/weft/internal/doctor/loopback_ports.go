@@ -74,8 +74,8 @@ func (f *Facts) ReadPortMaps(ctx context.Context) error {
 }
 
 // checkLoopbackPorts finds ports that -p publishes on a loopback address, on networks with gateway mode routed. Such a
-// port is not reachable at all, unless an earlier release started the container: then the port is open to the whole
-// site.
+// port is not reachable at all, unless the endpoint's record has it open at the container's own address: then the whole
+// site reaches it.
 func checkLoopbackPorts(f Facts) (list []health.Finding) {
 	for _, e := range f.routedEndpoints() {
 		open, closed := e.loopbackPorts(f.PortMaps[e.container.ID], f.defaultHostIP(e.network))

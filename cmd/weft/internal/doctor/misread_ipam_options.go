@@ -61,7 +61,7 @@ func parentMisreads(n engine.Network, link, host string) []error {
 }
 
 // autoLinkMisreads returns an error if a network has dhcp=true or dhcp=auto, but no pool uses DHCP on the network's
-// link. An earlier release treated "true" and "auto" as interface names.
+// link. A stored pool may have "true" or "auto" as the name of its interface.
 func autoLinkMisreads(p Plugin, n engine.Network, link, host string) []error {
 	typed := n.IPAM.Options["dhcp"]
 	chosen, _ := options.LinkOn(typed, host) // chosen is "" if the option is invalid

@@ -24,11 +24,11 @@ var (
 	tableStart = regexp.MustCompile(`^\W*table\s+(\w+)\s+([^\s{]+)\s*\{`)
 	// ownName matches the name of an instance's tables, and that of its backup of the records.
 	ownName = regexp.MustCompile(`^(` + datapath.TableName + `(?:_\w+)?)(\.records)?$`)
-	// forwardRule matches weft's rules in iptables' FORWARD, for sed -E too. nft omits or misplaces the comment of
-	// those that release 1.1.0 wrote.
+	// forwardRule matches weft's rules in iptables' FORWARD, for sed -E too. If a saved rule had its comment in a match
+	// of xt_comment, nft has omitted or misplaced it.
 	forwardRule = regexp.MustCompile(`accept comment "(weft|weft_\w+)"|^\s*mark and 0x10000000 == .*accept`)
-	// bareAccept matches what nft 1.0.6 prints for these rules if iptables' extensions are not installed. Those of
-	// release 1.1.0 lose their comment too.
+	// bareAccept matches what nft 1.0.6 prints for these rules if iptables' extensions are not installed. A comment in
+	// a match of xt_comment is lost too.
 	bareAccept = regexp.MustCompile(`^\s*counter( packets \d+ bytes \d+)? accept\s*($|#|;|comment "weft(_\w+)?")`)
 	// stringOrComment matches the parts of a line in which braces do not count.
 	stringOrComment = regexp.MustCompile(`"[^"]*"|#.*`)

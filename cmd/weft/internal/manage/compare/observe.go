@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/kernel/rtnl"
 )
 
-// Baseline is the state before the move. Journals of earlier releases have none.
+// Baseline is the state before the move. A stored journal may have none.
 type Baseline struct {
 	Networks  Networks               `json:"networks,omitempty"`
 	Replicas  map[string]Observation `json:"replicas,omitempty"`

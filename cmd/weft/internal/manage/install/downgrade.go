@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/release"
 )
 
-// numberedDescription matches a plugin's description from 1.0.0 on. The commands of other releases read it.
+// numberedDescription matches a plugin's description that has a version number. The commands of other releases read it.
 var numberedDescription = regexp.MustCompile(`^weft (\d+\.\d+\.\d+[\w.+-]*):`)
 
 // versionNumber returns the number in a plugin's config.json, or "". Docker has that file for a disabled plugin too.

@@ -96,7 +96,7 @@ func readManual(bundle string) (map[string][]byte, error) {
 		return err
 	}
 	parts := []string{"docs", "examples"}
-	// The bundle of 1.1.0 lacks these, and that of the Dockerfile lacks share.
+	// These parts are optional: the bundle of the Dockerfile lacks share, for example.
 	for _, part := range []string{"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "contrib", "share"} {
 		if exists(filepath.Join(bundle, part)) {
 			parts = append(parts, part)

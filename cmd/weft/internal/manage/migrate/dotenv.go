@@ -118,7 +118,7 @@ func (o Options) dotEnvListing(override, separator string) string {
 	}
 }
 
-// literalList returns the value of COMPOSE_FILE for a user who has none. Earlier releases undo only this spelling.
+// literalList returns the value of COMPOSE_FILE for a user who has none.
 func literalList(files []string, separator string) string {
 	return "'" + strings.ReplaceAll(strings.Join(files, separator), "'", `\'`) + "'"
 }

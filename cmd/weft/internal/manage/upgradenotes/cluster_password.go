@@ -8,8 +8,8 @@ import (
 	"github.com/weftnet/weft/internal/input"
 )
 
-// setSwarmPassword comes after the upgrade, because earlier releases send with the key in a network's options in spite
-// of SECRET, and upgraded nodes would not hear them.
+// setSwarmPassword comes after the upgrade, because until then a node sends with the key in a network's options in
+// spite of SECRET, and upgraded nodes would not hear them.
 const setSwarmPassword = "once all nodes are upgraded, choose a new password, and on all of them run `weft set SECRET=PASSWORD`"
 
 // hasPassword reports whether the plugin's hosts authenticate each other by a setting.

@@ -121,7 +121,7 @@ func wrongSetting(line string) health.Finding {
 
 var settingName = regexp.MustCompile(`^[A-Z_]+\b`)
 
-// antispoofUndecided returns the finding for a network that predates antispoofing and has no setting for it.
+// antispoofUndecided returns the finding for a stored network that has no setting for anti-spoofing.
 func antispoofUndecided(n status.Network) health.Finding {
 	f := health.SenderUnchecked.Of("network "+Title(n), "the network predates the source address check").About(n.ID)
 	f.Do = strings.ReplaceAll(f.Do, "NETWORK", Title(n))
