@@ -14,12 +14,11 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/driver/internal/egressswitch"
-	"github.com/weftnet/weft/driver/internal/knownaddrs"
+	"github.com/weftnet/weft/driver/internal/gateway"
 	"github.com/weftnet/weft/driver/internal/lastgroups"
-	"github.com/weftnet/weft/driver/internal/parentchange"
-	"github.com/weftnet/weft/driver/internal/reprobe"
+	"github.com/weftnet/weft/driver/internal/parent"
+	"github.com/weftnet/weft/driver/internal/probe"
 	"github.com/weftnet/weft/driver/internal/request"
-	"github.com/weftnet/weft/driver/internal/routerchange"
 	"github.com/weftnet/weft/driver/internal/savedpolicy"
 	"github.com/weftnet/weft/driver/internal/savedports"
 	"github.com/weftnet/weft/driver/mode"
@@ -76,10 +75,10 @@ type Driver struct {
 	deletions     chan deletion     // deletions is the queue that Sweep reads.
 
 	// These tables have their own locks.
-	savedPorts    *savedports.Table  // savedPorts has the ports of `weft publish`.
-	lastGroups    *lastgroups.Table  // lastGroups has the policy groups of container names.
-	savedPolicies *savedpolicy.Table // savedPolicies has the policies of `weft policy set` that outlive their networks.
-	known         knownaddrs.Table   // known has the last holder of each LAN address.
+	savedPorts    *savedports.Table    // savedPorts has the ports of `weft publish`.
+	lastGroups    *lastgroups.Table    // lastGroups has the policy groups of container names.
+	savedPolicies *savedpolicy.Table   // savedPolicies has the policies of `weft policy set` that outlive their networks.
+	known         probe.KnownAddresses // known has the last holder of each LAN address.
 
 	// These flags are atomic because calls about different networks, which share no lock, use them in parallel.
 	sweeping     atomic.Bool // sweeping is set while Sweep runs.
@@ -174,16 +173,16 @@ type network struct {
 	// writers also hold Driver.change, which is then enough for readers too.
 	mu        sync.RWMutex
 	rec       record.Network
-	state     datapath.State      // state has the kernel objects of rec, and changes with rec.
-	deleting  bool                // deleting is set if the network is to be deleted; repair no longer restores it.
-	antispoof antispoof           // antispoof is set if a separate record overrides the option antispoof.
-	router    routerchange.Record // router says whether the network follows the LAN's router, and to where.
+	state     datapath.State       // state has the kernel objects of rec, and changes with rec.
+	deleting  bool                 // deleting is set if the network is to be deleted; repair no longer restores it.
+	antispoof antispoof            // antispoof is set if a separate record overrides the option antispoof.
+	router    gateway.RouterRecord // router says whether the network follows the LAN's router, and to where.
 	// egressSwitch is the side record of overlay_egress_switch.go, or the zero value.
 	egressSwitch egressswitch.Record
 
 	// repairing guards parentID. Writers also hold Driver.mu, so readers need either.
 	repairing sync.Mutex
-	parentID  parentchange.Identity // parentID identifies the host's link below the network; see parent_identity.go.
+	parentID  parent.Identity // parentID identifies the host's link below the network; see parent_identity.go.
 
 	// Driver.mu guards this group. Writers also hold mu, at least for reading, so mu for writing is enough for readers.
 	endpoints map[string]*endpoint
@@ -223,7 +222,7 @@ func (d *Driver) newNetwork(rec record.Network) *network {
 type endpoint struct {
 	// reprobe is set while a device may have one of the addresses unnoticed; see lan_reprobe.go. It is atomic because
 	// Reprobe holds no lock while it probes.
-	reprobe atomic.Pointer[reprobe.Schedule]
+	reprobe atomic.Pointer[probe.Schedule]
 	// created is rec.Created on the monotonic clock. It never changes.
 	created time.Time
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/weftnet/weft/driver/internal/egressswitch"
 	"github.com/weftnet/weft/driver/internal/portmove"
-	"github.com/weftnet/weft/driver/internal/swarmrecord"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -64,9 +64,9 @@ var networkSideRecords = []networkSideRecord{
 		mayExist: func(d *Driver, n *network) bool { return n.traits.Parent && d.links != nil },
 	},
 	{
-		prefix: swarmrecord.Prefix,
+		prefix: record.SwarmNetworkPrefix,
 		decode: func(_ *network, r store.Record) error {
-			var unused swarmrecord.Record // The driver reads this record from the store whenever it needs it.
+			var unused record.SwarmNetwork // The driver reads this record from the store whenever it needs it.
 			return store.Decode(r.Key, r.Value, &unused)
 		},
 		mayExist: func(d *Driver, n *network) bool { return d.hasSwarmRecord(n.id) },

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weftnet/weft/driver/internal/knownaddrs"
+	"github.com/weftnet/weft/driver/internal/probe"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/supervise"
@@ -76,9 +76,9 @@ func (d *Driver) stillHolds(n *network, e *endpoint) bool {
 // there from another MAC address or host.
 // The caller holds e.mu.
 func (d *Driver) noteStartOnLANLocked(n *network, e *endpoint) (moved bool) {
-	holder := knownaddrs.Holder{Endpoint: e.rec.ID, Name: e.requester, MAC: e.rec.MAC, CarrierChanges: d.pacedLAN.CarrierChanges(n.lanLinkLocked())}
+	holder := probe.Holder{Endpoint: e.rec.ID, Name: e.requester, MAC: e.rec.MAC, CarrierChanges: d.pacedLAN.CarrierChanges(n.lanLinkLocked())}
 	for _, a := range e.rec.Addrs {
-		key := knownaddrs.Key{Link: n.lanLinkLocked(), Addr: a.Addr()}
+		key := probe.Key{Link: n.lanLinkLocked(), Addr: a.Addr()}
 		if d.known.Started(key, holder, !n.rec.Options.NoProbe, d.now()) {
 			moved = true
 		}

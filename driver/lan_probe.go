@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weftnet/weft/driver/internal/knownaddrs"
+	"github.com/weftnet/weft/driver/internal/probe"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
@@ -151,7 +151,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 // sendProbe sends the short probe if the address is known, and otherwise the whole one. The address of a swarm's task is
 // never known, because it moves between nodes.
 func (d *Driver) sendProbe(ctx context.Context, n *network, p datapath.Probe) (holder datapath.MAC, taken bool, err error) {
-	key := knownaddrs.Key{Link: p.Link, Addr: p.Addr}
+	key := probe.Key{Link: p.Link, Addr: p.Addr}
 	p.Known = !swarm.IsNetwork(n.id) && d.known.Known(key, probehint.FromContext(ctx), d.pacedLAN.CarrierChanges(p.Link), d.now())
 	p.LateReply = func(from datapath.MAC) {
 		if d.known.LateReply(key, from, d.now()) {
@@ -181,7 +181,7 @@ func probeTimeoutError(ctx context.Context, a netip.Addr) error {
 // The caller holds d.mu.
 func (d *Driver) conflictsLocked(n *network, e *endpoint) (list []status.Conflict) {
 	for _, a := range e.rec.Addrs {
-		if device, found := d.known.Conflict(knownaddrs.Key{Link: n.lanLinkLocked(), Addr: a.Addr()}); found {
+		if device, found := d.known.Conflict(probe.Key{Link: n.lanLinkLocked(), Addr: a.Addr()}); found {
 			list = append(list, status.Conflict{Address: a.Addr(), MAC: device})
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weftnet/weft/driver/internal/knownaddrs"
+	"github.com/weftnet/weft/driver/internal/probe"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/probehint"
@@ -148,8 +148,8 @@ func TestLateReplyIsConflictUntilWholeProbePasses(t *testing.T) {
 }
 
 func TestUnfinishedProbeEndsEarlierConflict(t *testing.T) {
-	var table knownaddrs.Table
-	key := knownaddrs.Key{Link: "eth0", Addr: probedAddress.Addr()}
+	var table probe.KnownAddresses
+	key := probe.Key{Link: "eth0", Addr: probedAddress.Addr()}
 	table.LateReply(key, datapath.MAC{2, 0x11}, time.Now())
 	table.Failed(key, time.Now())
 	if _, found := table.Conflict(key); found || !table.Unfinished(key) {
@@ -158,11 +158,11 @@ func TestUnfinishedProbeEndsEarlierConflict(t *testing.T) {
 }
 
 func TestFailedProbeIsRememberedAfterCardIsRenamed(t *testing.T) {
-	var table knownaddrs.Table
+	var table probe.KnownAddresses
 	now := time.Now()
 	confirmed := probehint.Hint{LeaseConfirmed: true}
-	table.Failed(knownaddrs.Key{Link: "eth0", Addr: probedAddress.Addr()}, now)
-	renamed := knownaddrs.Key{Link: "enp1s0", Addr: probedAddress.Addr()}
+	table.Failed(probe.Key{Link: "eth0", Addr: probedAddress.Addr()}, now)
+	renamed := probe.Key{Link: "enp1s0", Addr: probedAddress.Addr()}
 	if table.Known(renamed, confirmed, 0, now) {
 		t.Error("a short probe is enough for an address at which a device was found")
 	}

@@ -8,8 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weftnet/weft/driver/internal/knownaddrs"
-	"github.com/weftnet/weft/driver/internal/reprobe"
+	"github.com/weftnet/weft/driver/internal/probe"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/supervise"
@@ -45,17 +44,17 @@ func (d *Driver) scheduleReprobeLocked(n *network, e *endpoint) {
 	signs := d.leaseSigns(n.rec, e.rec)
 	unfinished := false
 	for _, a := range e.rec.Addrs {
-		unfinished = unfinished || d.known.Unfinished(knownaddrs.Key{Link: link, Addr: a.Addr()})
+		unfinished = unfinished || d.known.Unfinished(probe.Key{Link: link, Addr: a.Addr()})
 	}
 	if !unfinished && !signs.LeaseInDoubt {
 		return
 	}
 	signs.CarrierChanges = d.pacedLAN.CarrierChanges(link)
-	e.reprobe.Store(new(reprobe.Schedule{}.After(signs, d.now())))
+	e.reprobe.Store(new(probe.Schedule{}.After(signs, d.now())))
 	supervise.Wake(d.reprobeDue)
 }
 
-func (d *Driver) leaseSigns(n record.Network, e record.Endpoint) (signs reprobe.Signs) {
+func (d *Driver) leaseSigns(n record.Network, e record.Endpoint) (signs probe.Signs) {
 	for _, a := range e.Addrs {
 		lease := d.leaseState(n, a.Addr())
 		signs.LeaseInDoubt = signs.LeaseInDoubt || lease.InDoubt
@@ -98,11 +97,11 @@ func (d *Driver) probedLANs() (list []probedLAN) {
 func (d *Driver) reprobeAll(ctx context.Context) (inDoubt bool) {
 	for _, l := range d.probedLANs() {
 		carrierChanges := sync.OnceValue(func() int { return d.pacedLAN.CarrierChanges(l.link) })
-		due := map[*endpoint]reprobe.Signs{}
+		due := map[*endpoint]probe.Signs{}
 		for e, rec := range l.endpoints {
 			signs := d.leaseSigns(l.rec, rec)
 			if signs.LeaseInDoubt {
-				e.reprobe.CompareAndSwap(nil, new(reprobe.Schedule))
+				e.reprobe.CompareAndSwap(nil, new(probe.Schedule))
 			}
 			schedule := e.reprobe.Load()
 			if schedule == nil {
@@ -123,7 +122,7 @@ func (d *Driver) reprobeAll(ctx context.Context) (inDoubt bool) {
 
 // reprobeLAN probes the addresses of some endpoints. It begins with the gateway: a switch's port may have a carrier long
 // before it forwards, and some routers answer ARP for their clients.
-func (d *Driver) reprobeLAN(ctx context.Context, l probedLAN, due map[*endpoint]reprobe.Signs) {
+func (d *Driver) reprobeLAN(ctx context.Context, l probedLAN, due map[*endpoint]probe.Signs) {
 	router, reached := d.probeGateway(ctx, l)
 	for e, signs := range due {
 		err := d.reprobeEndpoint(ctx, l, e, router)
@@ -170,7 +169,7 @@ func (d *Driver) reprobeEndpoint(ctx context.Context, l probedLAN, e *endpoint, 
 				return errRouterReturned
 			}
 		}
-		d.known.Shared(knownaddrs.Key{Link: l.link, Addr: p.Addr}, rec.ID, device, d.now())
+		d.known.Shared(probe.Key{Link: l.link, Addr: p.Addr}, rec.ID, device, d.now())
 		d.warnOfConflict(l.n, p.Addr, device)
 	}
 	return nil

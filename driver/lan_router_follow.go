@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weftnet/weft/driver/internal/routerchange"
+	"github.com/weftnet/weft/driver/internal/gateway"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
@@ -66,7 +66,7 @@ func (d *Driver) takeNewRouter(ctx context.Context, n *network, s record.Subnet,
 	if !found.New.IsValid() {
 		return nil
 	}
-	return d.updateRouterRecord(ctx, n, func(r *routerchange.Record) {
+	return d.updateRouterRecord(ctx, n, func(r *gateway.RouterRecord) {
 		if !r.Follows(false) { // The user has turned it off during the search.
 			return
 		}
@@ -75,11 +75,11 @@ func (d *Driver) takeNewRouter(ctx context.Context, n *network, s record.Subnet,
 	})
 }
 
-// findRouter collects the facts for [routerchange.Choose], and checks its conditions. No lock is held.
-func (d *Driver) findRouter(ctx context.Context, n *network, s record.Subnet, leased netip.Addr) (none routerchange.Report, err error) {
+// findRouter collects the facts for [gateway.ChooseRouter], and checks its conditions. No lock is held.
+func (d *Driver) findRouter(ctx context.Context, n *network, s record.Subnet, leased netip.Addr) (none gateway.RouterReport, err error) {
 	d.mu.Lock()
 	link := n.lanLinkLocked()
-	f := routerchange.Facts{Subnet: s.Pool, First: s.Router(), Present: cmp.Or(n.router.Gateway, s.Router()), Leased: leased}
+	f := gateway.Routers{Subnet: s.Pool, First: s.Router(), Present: cmp.Or(n.router.Gateway, s.Router()), Leased: leased}
 	d.mu.Unlock()
 	limit := routerSearchTime
 	if deadline, ok := ctx.Deadline(); ok {
@@ -90,7 +90,7 @@ func (d *Driver) findRouter(ctx context.Context, n *network, s record.Subnet, le
 	if f.Host, err = d.host.Routers(ctx, link); err != nil {
 		return none, err
 	}
-	change := routerchange.Choose(f)
+	change := gateway.ChooseRouter(f)
 	if !change.To.IsValid() || d.ownAddress(ctx, change.To) != "" {
 		return none, nil
 	}
@@ -103,7 +103,7 @@ func (d *Driver) findRouter(ctx context.Context, n *network, s record.Subnet, le
 	if answers, err := d.answersARP(ctx, link, change.To, d.containerMACs(n)...); !answers || err != nil {
 		return none, err
 	}
-	return routerchange.Report{Present: f.Present, New: change.To}, nil
+	return gateway.RouterReport{Present: f.Present, New: change.To}, nil
 }
 
 // isLeasedRouter reports whether the confirmed lease of one of a network's containers names a router. No lock is held.
@@ -129,7 +129,7 @@ func (d *Driver) answersARP(ctx context.Context, link string, a netip.Addr, igno
 }
 
 // RouterReport is the result of [Driver.CheckRouter].
-type RouterReport = routerchange.Report
+type RouterReport = gateway.RouterReport
 
 // CheckRouter reports a router that has replaced a network's gateway, and changes nothing. offered is the router that a
 // DHCP server names, if any. A gateway that the user has chosen is reported only if it is silent.
@@ -159,7 +159,7 @@ func (d *Driver) CheckRouter(ctx context.Context, id string, offered netip.Addr)
 		return none, err
 	}
 	found.Follows = stored.Follows(gatewayFromServer)
-	if found.Follows || stored == (routerchange.Record{}) {
+	if found.Follows || stored == (gateway.RouterRecord{}) {
 		return found, nil
 	}
 	if answers, err := d.answersARP(ctx, link, found.Present); answers || err != nil {
@@ -177,7 +177,7 @@ func (d *Driver) SetFollowRouter(ctx context.Context, id string, on bool) error 
 	if _, ok := d.routerSubnet(rec); !ok {
 		return fmt.Errorf("network %s: has no IPv4 gateway on a LAN; choose a network that has one", record.Short(id))
 	}
-	return d.updateRouterRecord(ctx, n, func(r *routerchange.Record) {
+	return d.updateRouterRecord(ctx, n, func(r *gateway.RouterRecord) {
 		r.Follow = &on
 		if !on {
 			r.Gateway = netip.Addr{}

@@ -14,8 +14,8 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/handover"
+	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
-	"github.com/weftnet/weft/internal/servicetypes"
 )
 
 // ExportNetwork returns what a network's successor needs from the driver, or nil if there is no such network.
@@ -124,7 +124,7 @@ func formerDiscoveryTypes(d record.Discovery) []string {
 		return nil
 	}
 	types := slices.DeleteFunc(slices.Clone(d.Types), func(t string) bool { return t == record.TypesDefault })
-	for _, t := range servicetypes.Default {
+	for _, t := range optionspec.DefaultDiscoveryTypes {
 		if d.SSDP || strings.HasPrefix(t, "_") {
 			types = append(types, t)
 		}

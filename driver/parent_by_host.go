@@ -6,7 +6,7 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/swarm"
 )
 
@@ -16,7 +16,7 @@ import (
 // link listed for this host is missing.
 func (d *Driver) parentAsStored(ctx context.Context, n record.Network, req wire.CreateNetworkRequest) (string, error) {
 	option := n.Options.Parent
-	inexact, ok := plugin.FindInexactHost(option, d.hostName)
+	inexact, ok := input.FindInexactHost(option, d.hostName)
 	_, exists := d.networkRecord(n.ID) // For an existing network, chooseParent uses the recorded link.
 	if !ok || exists {
 		return option, nil

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/driver/conflict"
-	"github.com/weftnet/weft/driver/internal/parentchange"
+	"github.com/weftnet/weft/driver/internal/parent"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
@@ -72,11 +72,11 @@ func (d *Driver) followParentsBeside(ctx context.Context, rec record.Network) {
 }
 
 // locateParent returns a network's record, and where its parent is now. It changes nothing.
-func (d *Driver) locateParent(ctx context.Context, n *network, h parentchange.Host) (record.Network, parentchange.Location, error) {
+func (d *Driver) locateParent(ctx context.Context, n *network, h parent.HostLinks) (record.Network, parent.Location, error) {
 	d.mu.Lock()
 	rec, id := n.rec, n.parentID
 	d.mu.Unlock()
-	at, err := parentchange.Locate(ctx, h, rec, id, n.inUse.Load())
+	at, err := parent.Locate(ctx, h, rec, id, n.inUse.Load())
 	return rec, at, err
 }
 
@@ -97,12 +97,12 @@ func (d *Driver) explainByParent(ctx context.Context, n *network, failure error)
 
 // followParent moves a network to the link that has replaced its parent, if any. It returns the record and the parent
 // after that. No lock is held.
-func (d *Driver) followParent(ctx context.Context, n *network, h parentchange.Host) (record.Network, parentchange.Location, error) {
+func (d *Driver) followParent(ctx context.Context, n *network, h parent.HostLinks) (record.Network, parent.Location, error) {
 	rec, at, err := d.locateParent(ctx, n, h)
 	if err != nil {
 		return rec, at, err
 	}
-	if parentchange.InIPv4Subnet(rec, at.Link) {
+	if parent.InIPv4Subnet(rec, at.Link) {
 		n.hostWasOnLink.Store(true)
 	}
 	if at.Cause == "" {
@@ -135,7 +135,7 @@ func (d *Driver) moveToParentLocked(ctx context.Context, n *network, name string
 	rec, old := n.rec, n.rec.Parents[0].Name
 	rec.Parents = slices.Clone(rec.Parents)
 	rec.Parents[0].Name = name
-	if parentchange.OnOwnVLAN(rec) {
+	if parent.OnOwnVLAN(rec) {
 		rec.Parents[1].Lower = name
 	}
 	for _, o := range d.networks {
@@ -178,7 +178,7 @@ func (d *Driver) describeParent(ctx context.Context, n *network, s *status.Netwo
 	s.Check(n.traits, link, link.Name != "")
 	joinedOnLink := slices.ContainsFunc(endpoints, func(e record.Endpoint) bool { return slices.ContainsFunc(e.Host, netip.Addr.Is4) })
 	if cause == "" && s.Warning == "" && !n.traits.Routed && (joinedOnLink || n.hostWasOnLink.Load()) {
-		cause, remedy = parentchange.Renumbered(rec, link)
+		cause, remedy = parent.Renumbered(rec, link)
 		s.Renumbered = cause != ""
 	}
 	if cause != "" {

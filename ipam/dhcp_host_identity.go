@@ -8,7 +8,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weftnet/weft/internal/duid"
+	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/leases"
@@ -32,13 +32,13 @@ func (i *IPAM) HostIdentity(ctx context.Context) (HostIdentity, error) {
 	if err := i.dhcp.Identify(ctx); err != nil {
 		return HostIdentity{}, err
 	}
-	return HostIdentity{DUID: duid.Format(i.dhcp.DUID()), Clients: i.clients.Export()}, nil
+	return HostIdentity{DUID: dhcp.FormatDUID(i.dhcp.DUID()), Clients: i.clients.Export()}, nil
 }
 
 // AdoptHostIdentity takes over the identity of a host that is off. It returns the addresses of the running containers
 // that get it only at their next start. It may be repeated.
 func (i *IPAM) AdoptHostIdentity(ctx context.Context, other HostIdentity) ([]netip.Addr, error) {
-	id, err := duid.Parse(other.DUID)
+	id, err := dhcp.ParseDUID(other.DUID)
 	if err != nil {
 		return nil, err
 	}

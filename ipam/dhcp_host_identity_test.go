@@ -3,7 +3,7 @@ package ipam
 import (
 	"testing"
 
-	"github.com/weftnet/weft/internal/duid"
+	"github.com/weftnet/weft/internal/dhcp"
 )
 
 func (h *testHost) savedIdentity() HostIdentity {
@@ -79,7 +79,7 @@ func TestAdoptionListsRunningContainerThatLosesItsClient(t *testing.T) {
 // A disk image is prepared on one board, and used on another.
 func TestDUIDIsDerivedOnceAtFirstUse(t *testing.T) {
 	h := newTestHost(t)
-	derive := func(board string) []byte { return duid.Derive(board, "local", "/var/lib/docker") }
+	derive := func(board string) []byte { return dhcp.DeriveDUID(board, "local", "/var/lib/docker") }
 	bootOn := func(board string) {
 		h.more = func(c *Config) {
 			c.DeriveDUID = func() []byte { return derive(board) }
@@ -88,7 +88,7 @@ func TestDUIDIsDerivedOnceAtFirstUse(t *testing.T) {
 	}
 	bootOn("template")
 	h.do("pool local 10.1.0.0/24")
-	want := duid.Format(derive("first"))
+	want := dhcp.FormatDUID(derive("first"))
 	for _, board := range []string{"first", "first, with another card"} {
 		bootOn(board)
 		if got := h.savedIdentity().DUID; got != want {

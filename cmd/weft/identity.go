@@ -14,7 +14,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/internal/admin"
-	"github.com/weftnet/weft/internal/duid"
+	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/ipam"
@@ -120,9 +120,9 @@ func restartAdvice(status hoststatus.Host, addresses []netip.Addr) string {
 
 // readIdentity reads a DUID, or a file with the output of `weft identity` in either form.
 func readIdentity(source string) (ipam.HostIdentity, error) {
-	id, notDUID := duid.Parse(source)
+	id, notDUID := dhcp.ParseDUID(source)
 	if notDUID == nil {
-		return ipam.HostIdentity{DUID: duid.Format(id)}, nil
+		return ipam.HostIdentity{DUID: dhcp.FormatDUID(id)}, nil
 	}
 	var identity ipam.HostIdentity
 	text, err := input.ReadFile(source)
@@ -137,10 +137,10 @@ func readIdentity(source string) (ipam.HostIdentity, error) {
 	} else if err := json.Unmarshal(text, &identity); err != nil {
 		return identity, fmt.Errorf("%s: %w; use the unchanged output of weft identity --json", source, err)
 	}
-	id, err = duid.Parse(identity.DUID)
+	id, err = dhcp.ParseDUID(identity.DUID)
 	if err != nil {
 		return identity, fmt.Errorf("%s: %w", source, err)
 	}
-	identity.DUID = duid.Format(id)
+	identity.DUID = dhcp.FormatDUID(id)
 	return identity, nil
 }

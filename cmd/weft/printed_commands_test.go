@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/optionspec"
-	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/remedy"
 )
 
@@ -173,7 +173,7 @@ func clauseOf(text string) string {
 // isCommand tells a command from a sentence such as "weft publishes the port".
 func (l commandLine) isCommand(before, clause string) bool {
 	verb := strings.TrimSuffix(strings.Fields(clause)[1], filledIn)
-	near := plugin.Within(1, verb, l.names)
+	near := input.Within(1, verb, l.names)
 	misspelled := len(near) > 4 && verb != near+"s" && verb != near+"d"
 	return slices.Contains(l.names, verb) || misspelled || clauseStart.MatchString(before) && looksLikeCommand.MatchString(clause)
 }

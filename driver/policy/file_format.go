@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/input"
 )
 
 // String returns the rule in the form that ParseRules reads.
@@ -82,7 +82,7 @@ func Unused(groups []string) string {
 	}
 	list := slices.Clone(groups)
 	for i, g := range groups {
-		near := cmp.Or(synonyms[g], plugin.Nearest(g, []string{"any", "host", "internet", "lan"}))
+		near := cmp.Or(synonyms[g], input.Nearest(g, []string{"any", "host", "internet", "lan"}))
 		if near != "" {
 			list[i] += " (did you mean " + near + "?)"
 		}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/input"
-	"github.com/weftnet/weft/internal/plugin"
 )
 
 // These constants limit the user's input. The number of kernel elements grows with the number of rules, and with the
@@ -308,7 +307,7 @@ func notAProtocol(word string) error {
 	if startsPort(word) {
 		return fmt.Errorf("port %q without a protocol; write it as tcp %s", clip(word), clip(word))
 	}
-	if near := plugin.Nearest(word, protocolNames); near != "" {
+	if near := input.Nearest(word, protocolNames); near != "" {
 		return fmt.Errorf("%q is not a protocol; did you mean %q?", clip(word), near)
 	}
 	return fmt.Errorf("%q is not a protocol; write %s, or commas between groups", clip(word), strings.Join(protocolNames, ", "))
@@ -351,7 +350,7 @@ func choice(v string, valid []string) error {
 	if err := input.Typography(v); err != nil {
 		return err
 	}
-	if near := plugin.Nearest(strings.ToLower(v), valid); near != "" {
+	if near := input.Nearest(strings.ToLower(v), valid); near != "" {
 		return fmt.Errorf("%q is not valid; did you mean %q?", clip(v), near)
 	}
 	return fmt.Errorf("%q is not valid; write one of %s", clip(v), strings.Join(valid, ", "))

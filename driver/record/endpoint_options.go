@@ -105,7 +105,7 @@ func ParseEndpointOptions(mode string, raw map[string]any) (o EndpointOptions, e
 		if !strings.HasPrefix(key, engineKeys) {
 			return o, unknownEndpointOption(mode, key, fmt.Sprint(raw[key]))
 		}
-		if near := plugin.Within(2, key, endpointKeys); near != "" {
+		if near := input.Within(2, key, endpointKeys); near != "" {
 			return o, fmt.Errorf("endpoint option %q is not known; did you mean %q?", Clip(key), near)
 		}
 	}
@@ -136,7 +136,7 @@ func unknownEndpointOption(mode, key, value string) error {
 		}
 	}
 	slices.Sort(own)
-	if near := plugin.Nearest(key, slices.Concat(dhcpOptionNames, own)); near != "" {
+	if near := input.Nearest(key, slices.Concat(dhcpOptionNames, own)); near != "" {
 		return fmt.Errorf("endpoint option %q is not known; did you mean %q? docs/options.md lists all options", Clip(key), near)
 	}
 	has := "mode " + mode + " has " + strings.Join(own, ", ")

@@ -60,7 +60,7 @@ func unknownOption(mode, key, value string, typed bool) error {
 		}
 	}
 	slices.Sort(valid)
-	near := plugin.Nearest(key, valid)
+	near := input.Nearest(key, valid)
 	if o, known := optionspec.FindNetworkOption(key); known && !o.Hidden {
 		switch other := strings.Join(o.Modes, ", "); {
 		case !typed:
@@ -87,5 +87,5 @@ func suggestion(near string) string {
 
 // notAChoice returns the error for a value that is not in a list of choices.
 func notAChoice(what, v string, choices []string) error {
-	return fmt.Errorf("%q is not %s; %svalid are %s", Clip(v), what, suggestion(plugin.Nearest(v, choices)), strings.Join(choices, ", "))
+	return fmt.Errorf("%q is not %s; %svalid are %s", Clip(v), what, suggestion(input.Nearest(v, choices)), strings.Join(choices, ", "))
 }

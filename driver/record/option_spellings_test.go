@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/input/inputtest"
 	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
@@ -70,12 +71,12 @@ func TestNetworkOptionsAcceptAllSpellings(t *testing.T) {
 			return n, err
 		}
 		// The option keeps its typed text until the driver selects this host's entry, so compare the selected entry.
-		list, err := plugin.PerHost(n.Options.Parent)
+		list, err := input.PerHost(n.Options.Parent)
 		if err != nil {
 			return n, err
 		}
-		named, errNamed := plugin.OnHost(list, "host1")
-		other, errOther := plugin.OnHost(list, "host2")
+		named, errNamed := input.OnHost(list, "host1")
+		other, errOther := input.OnHost(list, "host2")
 		n.Options.Parent = named + " " + other
 		return n, errors.Join(errNamed, errOther)
 	})

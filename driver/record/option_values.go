@@ -11,7 +11,6 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/input"
-	"github.com/weftnet/weft/internal/plugin"
 )
 
 // setParent accepts a link, or a link for each host as in host1:eth0,*:ens3.
@@ -20,7 +19,7 @@ func setParent(s *settings, v string) error {
 		v = "auto"
 	}
 	s.Parent = v
-	list, err := plugin.PerHost(v)
+	list, err := input.PerHost(v)
 	if err != nil {
 		return err
 	}

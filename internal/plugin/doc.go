@@ -9,6 +9,5 @@
 // look-up only. Every call runs in its own goroutine; handlers lock what they share.
 //
 // Entry points: [New], [Handle], [Mux.Constant], [Mux.Ready], [Listen], [Mux.Serve]. [ParsePortMap]
-// and the types add what the wire structs of docker/go-plugins-helpers lack. [PerHost] parses
-// options with a value for each host.
+// and the types add what the wire structs of docker/go-plugins-helpers lack.
 package plugin

@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/weftnet/weft/internal/duid"
+	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -29,7 +29,7 @@ func (h *Host) AdoptDUID(ctx context.Context, id []byte) error {
 	return nil
 }
 
-func (h *Host) setDUID(id []byte, replaced duid.List) {
+func (h *Host) setDUID(id []byte, replaced dhcp.DUIDList) {
 	h.duidMu.Lock()
 	defer h.duidMu.Unlock()
 	h.duid = id

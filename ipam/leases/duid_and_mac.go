@@ -13,7 +13,6 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/internal/dhcp"
-	"github.com/weftnet/weft/internal/duid"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/internal/recordtable"
 )
@@ -68,9 +67,9 @@ type Host struct {
 	// DeriveDUID returns the DUID for a host without one. If it is nil or returns nil, the DUID is random.
 	DeriveDUID func() []byte
 
-	duidMu   sync.RWMutex // duidMu guards duid and replaced
-	duid     []byte       // the DUID on disk, or a random one until Identify has run
-	replaced duid.List    // see [Host.Replaced]
+	duidMu   sync.RWMutex  // duidMu guards duid and replaced
+	duid     []byte        // the DUID on disk, or a random one until Identify has run
+	replaced dhcp.DUIDList // see [Host.Replaced]
 
 	presentNames sync.Map // see [Host.NotePresentName]
 	probed       probeOffers
@@ -93,7 +92,7 @@ func (h *Host) Total() Counts {
 func New(s Servers, d Disk, log logrus.FieldLogger, now func() time.Time, books func() []*Book) *Host {
 	return &Host{
 		Servers: s, Asleep: dhcp.Asleep, disk: d, log: log, now: now, books: books,
-		duid: duid.Random(), due: make(chan struct{}, 1), unansweredBy: map[serverGroup]silence{},
+		duid: dhcp.RandomDUID(), due: make(chan struct{}, 1), unansweredBy: map[serverGroup]silence{},
 		grantees: recordtable.New[grantee](d, grantKeys, now),
 	}
 }
@@ -117,7 +116,7 @@ func (h *Host) Identify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	h.setDUID(stored, duid.DecodeList(replaced))
+	h.setDUID(stored, dhcp.DecodeDUIDList(replaced))
 	h.hasDUID = true
 	return nil
 }

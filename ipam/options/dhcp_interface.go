@@ -2,7 +2,6 @@ package options
 
 import (
 	"github.com/weftnet/weft/internal/input"
-	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -14,14 +13,14 @@ func LinkOn(value, host string) (string, error) {
 	// If a per-host list spells this host's name inexactly, use the value for all other hosts, as stored networks do:
 	// the interface is part of the pool ID and of each client's identity. Misreads keeps new networks from having such
 	// a list.
-	if inexact, ok := plugin.FindInexactHost(value, host); ok {
+	if inexact, ok := input.FindInexactHost(value, host); ok {
 		return linkOrKeyword(inexact.Others)
 	}
-	list, err := plugin.PerHost(value)
+	list, err := input.PerHost(value)
 	if err != nil {
 		return "", err
 	}
-	link, err := plugin.OnHost(list, host)
+	link, err := input.OnHost(list, host)
 	if err != nil {
 		return "", err
 	}

@@ -10,7 +10,6 @@ import (
 
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/optionspec"
-	"github.com/weftnet/weft/internal/plugin"
 )
 
 // Misreads returns an error for each IPAM option that is valid, but has another effect on a host than its author
@@ -38,12 +37,12 @@ func EndpointMisreads(typed map[string]string) (list []error) {
 func misread(key, value, host string) error {
 	switch key {
 	case "dhcp":
-		if inexact, ok := plugin.FindInexactHost(value, host); ok {
+		if inexact, ok := input.FindInexactHost(value, host); ok {
 			return inexact.Missed(host)
 		}
 		return input.Typography(value) // check for smart quotes and similar characters, which Linux allows in interface names
 	case Ranges:
-		entries, _ := plugin.PerHost(value) // only entries with a host name need the check: ParseRequest refuses host bits in the others
+		entries, _ := input.PerHost(value) // only entries with a host name need the check: ParseRequest refuses host bits in the others
 		for _, entry := range entries {
 			if err := checkHostBits(entry.Value); err != nil {
 				return err

@@ -118,9 +118,9 @@ func unknownOption(key, value string) error {
 	words := optionspec.IPAMNames()
 	valid := append(slices.Clone(words), Reserve+"NAME")
 	word, _, _ := strings.Cut(key, ".")
-	near := plugin.Nearest(word, append(words, "reserve"))
+	near := input.Nearest(word, append(words, "reserve"))
 	if near != "reserve" { // if "reserve" matched, do not search again: "server" is only two edits away
-		near = cmp.Or(plugin.Nearest(key, words), near)
+		near = cmp.Or(input.Nearest(key, words), near)
 	}
 	if near+"." == Reserve {
 		near += ".NAME"

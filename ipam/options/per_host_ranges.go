@@ -11,7 +11,6 @@ import (
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/internal/input"
-	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/slaac"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -27,21 +26,21 @@ var errRangeForSeveralHosts = errors.New(
 	"several hosts would assign the same addresses; write a range for each, as in host1:192.168.1.64/27,host2:192.168.1.96/27")
 
 // rangeEntries splits the value of range=. Host is "" in an entry without a host name. subnet may be zero.
-func rangeEntries(value string, subnet netip.Prefix) ([]plugin.HostValue, error) {
+func rangeEntries(value string, subnet netip.Prefix) ([]input.HostValue, error) {
 	entries := input.List(value)
 	if len(entries) == 0 || len(entries) > maxRanges {
 		return nil, fmt.Errorf("%d ranges; write 1 to %d, as in 192.168.1.200-220", len(entries), maxRanges)
 	}
-	var list []plugin.HostValue
+	var list []input.HostValue
 	for _, entry := range entries {
 		if hasNoHost(entry, subnet) {
-			list = append(list, plugin.HostValue{Value: entry})
+			list = append(list, input.HostValue{Value: entry})
 			continue
 		}
 		if !strings.Contains(entry, ":") {
 			return nil, fmt.Errorf("%q: neither a range nor a host with its range; write 192.168.1.200-220 or HOST:192.168.1.200-220", Clip(entry))
 		}
-		named, err := plugin.PerHost(entry)
+		named, err := input.PerHost(entry)
 		if err != nil {
 			return nil, err
 		}
@@ -73,8 +72,8 @@ func rangeOn(req ipam.RequestPoolRequest, host string) (none netipx.IPRange, err
 	}
 	// The engine sends the same options with both pools of a network.
 	six := req.V6 || subnet.Addr().Is6()
-	list := slices.DeleteFunc(slices.Clone(all), func(v plugin.HostValue) bool { return isIPv6(v.Value) != six })
-	byHost := slices.ContainsFunc(all, func(v plugin.HostValue) bool { return v.Host != "" })
+	list := slices.DeleteFunc(slices.Clone(all), func(v input.HostValue) bool { return isIPv6(v.Value) != six })
+	byHost := slices.ContainsFunc(all, func(v input.HostValue) bool { return v.Host != "" })
 	switch {
 	case byHost && req.AddressSpace == space.Global:
 		return none, errors.New("the leader of a swarm assigns the addresses of all nodes; leave it out, or write one range without a host name")
@@ -87,7 +86,7 @@ func rangeOn(req ipam.RequestPoolRequest, host string) (none netipx.IPRange, err
 		if _, err := parseRange(v.Value); err != nil {
 			return none, err
 		}
-		if v.Host == plugin.Others {
+		if v.Host == input.OtherHosts {
 			return none, errRangeForSeveralHosts
 		}
 	}
@@ -107,7 +106,7 @@ func rangeOn(req ipam.RequestPoolRequest, host string) (none netipx.IPRange, err
 	if len(list) == 1 && list[0].Host == "" {
 		return parseRange(list[0].Value)
 	}
-	text, err := plugin.OnHost(list, host)
+	text, err := input.OnHost(list, host)
 	if err != nil {
 		return none, fmt.Errorf("subnet %s: %w", subnet, err)
 	}
@@ -115,7 +114,7 @@ func rangeOn(req ipam.RequestPoolRequest, host string) (none netipx.IPRange, err
 }
 
 // checkRanges returns an error if a range leaves the subnet, or if two hosts would have the same address.
-func checkRanges(list []plugin.HostValue, subnet netip.Prefix) error {
+func checkRanges(list []input.HostValue, subnet netip.Prefix) error {
 	var ranges []netipx.IPRange
 	for _, v := range list {
 		r, err := parseRange(v.Value)

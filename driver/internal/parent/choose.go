@@ -9,7 +9,6 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/lanlink"
-	"github.com/weftnet/weft/internal/plugin"
 )
 
 // auto is the value of parent= that leaves the choice to weft.
@@ -21,11 +20,11 @@ func Open(option string) bool { return input.Keyword(option) == auto || strings.
 
 // Choose returns the link that parent= selects on the named host.
 func Choose(ctx context.Context, h host, name string, rec record.Network, routed bool) (string, error) {
-	list, err := plugin.PerHost(rec.Options.Parent)
+	list, err := input.PerHost(rec.Options.Parent)
 	if err != nil {
 		return "", err
 	}
-	link, err := plugin.OnHost(list, name)
+	link, err := input.OnHost(list, name)
 	if err != nil || input.Keyword(link) != auto {
 		return link, err
 	}

@@ -1,7 +1,10 @@
 // Package parent finds the parent links of a network on a LAN: the host's own interface, whose choice the user may
 // leave to weft, and the VLAN interfaces on it that weft has to create.
 //
-// It owns the rules for links that can be a parent. It only queries the host's links, and creates none.
+// [Locate] finds out what has become of a parent since the network was created: it may have another name, be a port of
+// a bridge or bond, or be in another subnet.
+//
+// The package owns the rules for links that can be a parent. It only queries the host's links, and creates none.
 package parent
 
 import (

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 
-	"github.com/weftnet/weft/internal/duid"
+	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/leases"
@@ -26,7 +26,7 @@ func deriveDUID(board string, s Settings) []byte {
 	if board == "" {
 		return nil
 	}
-	return duid.Derive(board, s.instance, dataRoot(s.state))
+	return dhcp.DeriveDUID(board, s.instance, dataRoot(s.state))
 }
 
 // renewDUID replaces the DUID of a copy, or at the user's request. The new one is random, because another host may have
@@ -39,7 +39,7 @@ func renewDUID(ctx context.Context, db *store.Bolt, copied bool) error {
 	if err := leases.ForgetIdentity(ctx, db, copied); err != nil {
 		return err
 	}
-	return db.Set(ctx, duidKey, duid.Random())
+	return db.Set(ctx, duidKey, dhcp.RandomDUID())
 }
 
 // dataRoot returns the path of Docker's data root within its file system. The service has none, and uses its state
@@ -51,9 +51,9 @@ func dataRoot(state string) string {
 	return filepath.Clean(state)
 }
 
-func readFormerDUIDs(ctx context.Context, db *store.Bolt) (duid.List, error) {
+func readFormerDUIDs(ctx context.Context, db *store.Bolt) (dhcp.DUIDList, error) {
 	value, err := optionalValue(ctx, db, formerDUIDsKey)
-	return duid.DecodeList([]byte(value)), err
+	return dhcp.DecodeDUIDList([]byte(value)), err
 }
 
 // saveFormerDUID adds the present DUID to the former ones, if a DHCP server may know it. It may be repeated.

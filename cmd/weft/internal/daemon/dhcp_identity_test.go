@@ -7,7 +7,7 @@ import (
 
 	logtest "github.com/sirupsen/logrus/hooks/test"
 
-	"github.com/weftnet/weft/internal/duid"
+	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -29,7 +29,7 @@ func storeWithKeys(t *testing.T, keys ...string) *store.Bolt {
 
 func TestDUIDIsDerivedOnlyFromBoard(t *testing.T) {
 	s := Settings{instance: "local", state: "/srv/weft/"}
-	for board, want := range map[string][]byte{"mac 1": duid.Derive("mac 1", "local", "/srv/weft"), "": nil} {
+	for board, want := range map[string][]byte{"mac 1": dhcp.DeriveDUID("mac 1", "local", "/srv/weft"), "": nil} {
 		if got := deriveDUID(board, s); !slices.Equal(got, want) {
 			t.Errorf("board %q: %x, want %x", board, got, want)
 		}
@@ -50,7 +50,7 @@ func TestUnusedDiskGetsRandomDUIDOnlyOnRequest(t *testing.T) {
 
 func TestMovedDiskReportsUsedDUIDUntilUserDecides(t *testing.T) {
 	log, _ := logtest.NewNullLogger()
-	for key, want := range map[string]duid.List{
+	for key, want := range map[string]dhcp.DUIDList{
 		poolPrefix + "dhcp=eth0,10.0.0.0/24":  {"78"},
 		dhcpClientsPrefix + "pihole":          {"78"},
 		poolPrefix + "weft-local,10.0.0.0/24": nil,

@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
-	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
@@ -53,7 +53,7 @@ func linkOfNetwork(p Plugin, id string) string {
 // parentMisreads returns an error if the per-host list in parent= does not spell this host's name exactly, so that the
 // network got the parent meant for all other hosts.
 func parentMisreads(n engine.Network, link, host string) []error {
-	inexact, ok := plugin.FindInexactHost(n.Options["parent"], host)
+	inexact, ok := input.FindInexactHost(n.Options["parent"], host)
 	if !ok || link == "" || link == inexact.Value || inexact.Value == "auto" && link != inexact.Others {
 		return nil
 	}

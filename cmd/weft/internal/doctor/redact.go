@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/weftnet/weft/internal/duid"
+	"github.com/weftnet/weft/internal/dhcp"
 )
 
 // urls matches URLs up to the end of the line: a password may have any character in it, and JSON and
@@ -96,7 +96,7 @@ func (m masks) masked(s string) (string, bool) {
 		i := strings.LastIndexAny(id, `" `) + 1
 		return "DUID" + id[:i] + m.replacement("duid", id[i:]), true
 	}
-	if _, err := duid.Parse(s); err == nil {
+	if _, err := dhcp.ParseDUID(s); err == nil {
 		return m.replacement("duid", s), true
 	}
 	if len(s) == len("enx525400abcdef") && s[2] == 'x' {

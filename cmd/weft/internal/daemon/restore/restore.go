@@ -15,6 +15,7 @@ import (
 	"github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/tenant"
 )
@@ -163,7 +164,7 @@ func (r *Restorer) restoreRecords(ctx context.Context, d Driver, n Network) (res
 		if res.Pools, err = r.create(ctx, d, n); err != nil {
 			return res, err
 		}
-		if inexact, ok := plugin.FindInexactHost(n.Options["parent"], r.HostName); ok && n.Scope != "swarm" {
+		if inexact, ok := input.FindInexactHost(n.Options["parent"], r.HostName); ok && n.Scope != "swarm" {
 			res.Changed = append(res.Changed, fmt.Sprintf("option parent: %q is taken for this host, so the parent is %s if that exists; "+
 				"an earlier release chose %s",
 				inexact.Host, inexact.Value, inexact.Others))

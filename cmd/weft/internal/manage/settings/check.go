@@ -15,8 +15,8 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/optionspec"
-	spelling "github.com/weftnet/weft/internal/plugin"
 )
 
 // Check checks the given settings together with those that the plugin has, and returns the ones that differ. An empty
@@ -69,7 +69,7 @@ func unknownSetting(name, value string, known []string) error {
 	for _, k := range known {
 		lower = append(lower, strings.ToLower(k))
 	}
-	near := spelling.Nearest(name, lower)
+	near := input.Nearest(name, lower)
 	advice := optionspec.Plugin.Misplaced(name, "VALUE")
 	switch {
 	case advice != "" && near != "":

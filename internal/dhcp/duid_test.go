@@ -1,24 +1,24 @@
-package duid
+package dhcp
 
 import "testing"
 
 func TestDerivedDUIDIsFixedByBoardInstanceAndDataRoot(t *testing.T) {
 	const board, want = "mac b8:27:eb:01:02:03", "0004be1b869c6be7b2af6f1c38bdbc9a6a2b"
-	if got := Format(Derive(board, "local", "/var/lib/docker")); got != want {
+	if got := FormatDUID(DeriveDUID(board, "local", "/var/lib/docker")); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 	for what, other := range map[string][]byte{
-		"board":     Derive("mac b8:27:eb:01:02:04", "local", "/var/lib/docker"),
-		"instance":  Derive(board, "global", "/var/lib/docker"),
-		"data root": Derive(board, "local", "/srv/docker"),
+		"board":     DeriveDUID("mac b8:27:eb:01:02:04", "local", "/var/lib/docker"),
+		"instance":  DeriveDUID(board, "global", "/var/lib/docker"),
+		"data root": DeriveDUID(board, "local", "/srv/docker"),
 	} {
-		if Format(other) == want {
+		if FormatDUID(other) == want {
 			t.Errorf("another %s has the same DUID", what)
 		}
 	}
 }
 
-func TestParseReadsDUIDsAsRoutersShowThem(t *testing.T) {
+func TestParseDUIDReadsDUIDsAsRoutersShowThem(t *testing.T) {
 	const want = "000427475904f5058abeb707fe757a970c70"
 	for _, text := range []string{
 		want,
@@ -27,21 +27,21 @@ func TestParseReadsDUIDsAsRoutersShowThem(t *testing.T) {
 		"ff:cd:4c:76:b6:0:4:27:47:59:4:f5:5:8a:be:b7:7:fe:75:7a:97:c:70",
 		"ffcd.4c76.b600.0427.4759.04f5.058a.beb7.07fe.757a.970c.70",
 	} {
-		if got, err := Parse(text); err != nil || Format(got) != want {
+		if got, err := ParseDUID(text); err != nil || FormatDUID(got) != want {
 			t.Errorf("%q: %x, %v", text, got, err)
 		}
 	}
 	for _, text := range []string{"", want[4:], want[:35], want + "0", want + "zz", "0001" + want[4:], "02:42:ac:11:00:02"} {
-		if got, err := Parse(text); err == nil {
+		if got, err := ParseDUID(text); err == nil {
 			t.Errorf("%q is read as %x", text, got)
 		}
 	}
 }
 
-func TestListKeepsTheNewestDUIDsOnce(t *testing.T) {
-	var list List
+func TestDUIDListKeepsTheNewestDUIDsOnce(t *testing.T) {
+	var list DUIDList
 	for _, n := range []byte{1, 2, 3, 4, 5, 6, 7, 8, 9, 5} {
-		list = DecodeList(list.With([]byte{n}).Encode())
+		list = DecodeDUIDList(list.With([]byte{n}).Encode())
 	}
 	if got, want := string(list.Encode()), "05 09 08 07 06 04 03 02"; got != want {
 		t.Errorf("%s, want %s", got, want)

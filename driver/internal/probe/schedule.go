@@ -1,5 +1,4 @@
-// Package reprobe decides when the address of a running container is probed again. It does no I/O.
-package reprobe
+package probe
 
 import "time"
 

@@ -1,9 +1,9 @@
-package plugin_test
+package input_test
 
 import (
 	"testing"
 
-	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/input"
 )
 
 func TestNearestSuggestsOnlyPlausibleNames(t *testing.T) {
@@ -17,11 +17,11 @@ func TestNearestSuggestsOnlyPlausibleNames(t *testing.T) {
 		"enable_icc": "com.docker.network.bridge.enable_icc", "enable-icc": "com.docker.network.bridge.enable_icc",
 		"dhcp": "", "encrypted": "", "x": "", "": "", "vlan": "", "subnet": "", "hairpin": "",
 	} {
-		if got := plugin.Nearest(name, valid); got != want {
+		if got := input.Nearest(name, valid); got != want {
 			t.Errorf("%q: %q, want %q", name, got, want)
 		}
 	}
-	if got := plugin.Nearest("x", nil); got != "" {
+	if got := input.Nearest("x", nil); got != "" {
 		t.Errorf("of nothing: %q", got)
 	}
 }
@@ -32,7 +32,7 @@ func TestWithinMatchesOnlyMisspelledNames(t *testing.T) {
 	for name, want := range map[string]string{
 		"ifname": "", "name": "", "ifnmae": "ifname", "IFNAME": "ifname", "fname": "ifname", "nam": "name", "bandwidth": "", "": "",
 	} {
-		if got := plugin.Within(2, name, valid); got != want {
+		if got := input.Within(2, name, valid); got != want {
 			t.Errorf("%q: %q, want %q", name, got, want)
 		}
 	}

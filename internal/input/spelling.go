@@ -1,4 +1,4 @@
-package plugin
+package input
 
 import (
 	"cmp"

@@ -1,9 +1,9 @@
-package routerchange
+package gateway
 
 import "net/netip"
 
-// Record is stored beside a LAN network. A network that was stored without one has the zero Record.
-type Record struct {
+// RouterRecord is stored beside a LAN network. A network that was stored without one has the zero RouterRecord.
+type RouterRecord struct {
 	Version int
 	// Follow is nil if the network was created with a gateway, and without the option follow_router.
 	Follow *bool `json:",omitempty"`
@@ -12,15 +12,15 @@ type Record struct {
 }
 
 // Follows reports whether starts take a new router. fromDHCP means that a DHCP server supplied the network's gateway.
-func (r Record) Follows(fromDHCP bool) bool {
+func (r RouterRecord) Follows(fromDHCP bool) bool {
 	if r.Follow == nil {
 		return fromDHCP
 	}
 	return *r.Follow
 }
 
-// Report is the result of looking for a new router. It is zero if there is nothing to report.
-type Report struct {
+// RouterReport is the result of looking for a new router. It is zero if there is nothing to report.
+type RouterReport struct {
 	Present, New netip.Addr
 	Follows      bool
 }

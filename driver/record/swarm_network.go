@@ -1,13 +1,12 @@
-// Package swarmrecord defines what a node stores about a swarm's network, beside the network's own record.
-package swarmrecord
+package record
 
 import "time"
 
-// Prefix starts the key of a Record. The network's ID follows.
-const Prefix = "swarm-network/"
+// SwarmNetworkPrefix starts the key of a SwarmNetwork. The network's ID follows.
+const SwarmNetworkPrefix = "swarm-network/"
 
-// Record has what a node needs to drop a swarm's network that the engine no longer knows.
-type Record struct {
+// SwarmNetwork has what a node needs to drop a swarm's network that the engine no longer knows.
+type SwarmNetwork struct {
 	Version int
 	// Created is that of the network's record. If they differ, the network has been created again since.
 	Created time.Time

@@ -1,4 +1,4 @@
-package parentchange
+package parent
 
 import (
 	"context"
@@ -14,10 +14,10 @@ func TestStoredIdentityStaysCompatible(t *testing.T) {
 	compattest.Stored(t, "parent", Identity{})
 }
 
-type links []datapath.LinkFacts
+type linkList []datapath.LinkFacts
 
-func (list links) host() Host {
-	return Host{
+func (list linkList) host() HostLinks {
+	return HostLinks{
 		Links: func() ([]datapath.LinkFacts, error) { return list, nil },
 		Link: func(_ context.Context, name string) (datapath.LinkFacts, bool, error) {
 			for _, link := range list {
@@ -51,27 +51,27 @@ func port(link datapath.LinkFacts, master string) datapath.LinkFacts {
 func TestLocateFindsOnlyTheSameLink(t *testing.T) {
 	eth0, eth1 := card("eth0", 1), card("eth1", 2)
 	for name, c := range map[string]struct {
-		before, after links  // The first link of before is the parent.
-		moved         string // the parent in the record, if the network has moved
+		before, after linkList // The first link of before is the parent.
+		moved         string   // the parent in the record, if the network has moved
 		ownVLAN       bool
 		want          string // "" means a refusal
 	}{
-		"VLAN missing":         {before: links{vlan("red", 10), eth0}, after: links{eth0, vlan("blue", 20)}},
-		"VLAN renamed":         {before: links{vlan("red", 10), eth0}, after: links{eth0, vlan("v10", 10)}, want: "v10"},
-		"card renamed":         {before: links{eth0}, after: links{card("lan", 1), vlan("red", 10)}, want: "lan"},
-		"card replaced":        {before: links{eth0, eth1}, after: links{card("eth0", 3), eth1}, want: "eth0"},
-		"names swapped":        {before: links{eth0, eth1}, after: links{card("eth0", 2), card("eth1", 1)}, want: "eth1"},
-		"name taken":           {before: links{eth0, eth1}, after: links{card("eth0", 2)}},
-		"duplicate left":       {before: links{eth0, card("wan", 1)}, after: links{card("wan", 1)}},
-		"either one renamed":   {before: links{eth0, card("wan", 1)}, after: links{card("new", 1)}},
-		"beside a duplicate":   {before: links{eth0, card("wan", 1)}, after: links{card("new", 1), card("wan", 1)}, want: "new"},
-		"renamed and bridged":  {before: links{eth0}, after: links{port(card("lan", 1), "br0"), device("br0", "bridge", 9)}, want: "br0"},
-		"bonded":               {before: links{eth0, eth1}, after: links{port(card("eth0", 2), "bond0"), device("bond0", "bond", 2)}, want: "bond0"},
-		"bridge missing":       {before: links{device("br0", "bridge", 1), eth0}, after: links{eth0}},
-		"not bridged yet":      {before: links{eth0}, moved: "br0", after: links{port(eth0, "")}},
-		"moved to VLAN's card": {before: links{vlan("red", 10), eth0}, moved: "eth0", after: links{eth0, port(vlan("red", 10), "")}, want: "red"},
-		"trunk renamed":        {before: links{eth0}, ownVLAN: true, after: links{port(card("lan", 1), "br0")}, want: "lan"},
-		"trunk's name taken":   {before: links{eth0, eth1}, ownVLAN: true, after: links{card("eth0", 2)}},
+		"VLAN missing":         {before: linkList{vlan("red", 10), eth0}, after: linkList{eth0, vlan("blue", 20)}},
+		"VLAN renamed":         {before: linkList{vlan("red", 10), eth0}, after: linkList{eth0, vlan("v10", 10)}, want: "v10"},
+		"card renamed":         {before: linkList{eth0}, after: linkList{card("lan", 1), vlan("red", 10)}, want: "lan"},
+		"card replaced":        {before: linkList{eth0, eth1}, after: linkList{card("eth0", 3), eth1}, want: "eth0"},
+		"names swapped":        {before: linkList{eth0, eth1}, after: linkList{card("eth0", 2), card("eth1", 1)}, want: "eth1"},
+		"name taken":           {before: linkList{eth0, eth1}, after: linkList{card("eth0", 2)}},
+		"duplicate left":       {before: linkList{eth0, card("wan", 1)}, after: linkList{card("wan", 1)}},
+		"either one renamed":   {before: linkList{eth0, card("wan", 1)}, after: linkList{card("new", 1)}},
+		"beside a duplicate":   {before: linkList{eth0, card("wan", 1)}, after: linkList{card("new", 1), card("wan", 1)}, want: "new"},
+		"renamed and bridged":  {before: linkList{eth0}, after: linkList{port(card("lan", 1), "br0"), device("br0", "bridge", 9)}, want: "br0"},
+		"bonded":               {before: linkList{eth0, eth1}, after: linkList{port(card("eth0", 2), "bond0"), device("bond0", "bond", 2)}, want: "bond0"},
+		"bridge missing":       {before: linkList{device("br0", "bridge", 1), eth0}, after: linkList{eth0}},
+		"not bridged yet":      {before: linkList{eth0}, moved: "br0", after: linkList{port(eth0, "")}},
+		"moved to VLAN's card": {before: linkList{vlan("red", 10), eth0}, moved: "eth0", after: linkList{eth0, port(vlan("red", 10), "")}, want: "red"},
+		"trunk renamed":        {before: linkList{eth0}, ownVLAN: true, after: linkList{port(card("lan", 1), "br0")}, want: "lan"},
+		"trunk's name taken":   {before: linkList{eth0, eth1}, ownVLAN: true, after: linkList{card("eth0", 2)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := record.Network{Subnets: []record.Subnet{{Pool: netip.MustParsePrefix("10.1.0.0/24")}}}

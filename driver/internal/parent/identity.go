@@ -1,4 +1,4 @@
-package parentchange
+package parent
 
 import (
 	"cmp"
@@ -26,7 +26,7 @@ type Identity struct {
 
 // Identify returns the identity of the host's link below a network, as the links show it now. While that link is
 // missing, it returns the stored identity, which may be zero.
-func Identify(ctx context.Context, h Host, n record.Network, stored Identity) (Identity, error) {
+func Identify(ctx context.Context, h HostLinks, n record.Network, stored Identity) (Identity, error) {
 	if !n.Parents[0].Existing {
 		return stored, nil
 	}
@@ -59,7 +59,7 @@ func Identify(ctx context.Context, h Host, n record.Network, stored Identity) (I
 // identityOf returns the identity to search for. A link with the name and the MAC address with which the network was
 // created comes first, wherever the network has been since: the stored identity may be that of a link in another
 // segment.
-func identityOf(ctx context.Context, h Host, n record.Network, stored Identity) (Identity, error) {
+func identityOf(ctx context.Context, h HostLinks, n record.Network, stored Identity) (Identity, error) {
 	id := stored
 	id.Name = cmp.Or(id.Name, n.Parents[0].Name)
 	if OnOwnVLAN(n) || id.Name == n.Options.Parent {
@@ -81,7 +81,7 @@ func createdOn(n record.Network, mac datapath.MAC) bool {
 
 // find returns the identified link, and the name to use for it: the user may have given an alternative name. The name is
 // "" if the link is missing, or cannot be told from another.
-func (id Identity) find(ctx context.Context, h Host) (link datapath.LinkFacts, name string, err error) {
+func (id Identity) find(ctx context.Context, h HostLinks) (link datapath.LinkFacts, name string, err error) {
 	link, exists, err := h.Link(ctx, id.Name)
 	if err != nil {
 		return link, "", err

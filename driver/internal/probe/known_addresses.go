@@ -1,10 +1,4 @@
-// Package knownaddrs records which container last had each LAN address on this host. That decides whether a short probe
-// is enough, and whether an announcement is urgent.
-//
-// Nothing is stored: after a power cut, no record could say until when a container had defended its address.
-//
-// Locking: one mutex, during which nothing else is called.
-package knownaddrs
+package probe
 
 import (
 	"maps"
@@ -48,14 +42,15 @@ type entry struct {
 	conflict datapath.MAC // the device that replied after the last probe
 }
 
-// Table has the addresses of running containers, and those that were in use or probed lately. The zero Table is empty.
-type Table struct {
+// KnownAddresses has the addresses of running containers, and those that were in use or probed lately.
+// The zero value is empty.
+type KnownAddresses struct {
 	mu      sync.Mutex // mu guards entries and their contents.
 	entries map[Key]*entry
 }
 
 // Known reports whether a short probe is enough for a request.
-func (t *Table) Known(k Key, request probehint.Hint, carrierChanges int, now time.Time) bool {
+func (t *KnownAddresses) Known(k Key, request probehint.Hint, carrierChanges int, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.failedOnOtherLinkLocked(k) {
@@ -73,7 +68,7 @@ func (t *Table) Known(k Key, request probehint.Hint, carrierChanges int, now tim
 // failedOnOtherLinkLocked reports whether the latest news of an address is a failed probe on another link. That may be
 // the same card under an earlier name.
 // The caller holds t.mu.
-func (t *Table) failedOnOtherLinkLocked(k Key) bool {
+func (t *KnownAddresses) failedOnOtherLinkLocked(k Key) bool {
 	var changed time.Time
 	if e := t.entries[k]; e != nil {
 		changed = e.changed
@@ -93,14 +88,14 @@ func (e *entry) stoppedLately(now time.Time) bool {
 }
 
 // Passed records that a whole probe has found an address free. Anybody may have had it since its last holder.
-func (t *Table) Passed(k Key, now time.Time) {
+func (t *KnownAddresses) Passed(k Key, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	*t.changeLocked(k, now) = entry{changed: now}
 }
 
 // Failed records that a probe has found a device, or was not finished.
-func (t *Table) Failed(k Key, now time.Time) {
+func (t *KnownAddresses) Failed(k Key, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.changeLocked(k, now)
@@ -109,7 +104,7 @@ func (t *Table) Failed(k Key, now time.Time) {
 }
 
 // LateReply records a reply that came after a probe, and reports whether it shows a new conflict.
-func (t *Table) LateReply(k Key, from datapath.MAC, now time.Time) bool {
+func (t *KnownAddresses) LateReply(k Key, from datapath.MAC, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e := t.entries[k]; e != nil && (e.failed || from == e.holder.MAC) {
@@ -122,7 +117,7 @@ func (t *Table) LateReply(k Key, from datapath.MAC, now time.Time) bool {
 }
 
 // Unfinished reports whether the last probe of an address that was assigned all the same has proved nothing.
-func (t *Table) Unfinished(k Key) bool {
+func (t *KnownAddresses) Unfinished(k Key) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.entries[k]
@@ -130,14 +125,14 @@ func (t *Table) Unfinished(k Key) bool {
 }
 
 // Shared records that a device has the address of a running endpoint.
-func (t *Table) Shared(k Key, endpoint string, device datapath.MAC, now time.Time) {
+func (t *KnownAddresses) Shared(k Key, endpoint string, device datapath.MAC, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	*t.changeLocked(k, now) = entry{holder: Holder{Endpoint: endpoint}, running: true, changed: now, failed: true, conflict: device}
 }
 
 // Conflict returns the device that has replied after the probe of an address.
-func (t *Table) Conflict(k Key) (device datapath.MAC, found bool) {
+func (t *KnownAddresses) Conflict(k Key) (device datapath.MAC, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if e := t.entries[k]; e != nil {
@@ -148,7 +143,7 @@ func (t *Table) Conflict(k Key) (device datapath.MAC, found bool) {
 
 // Started records that a container has an address. It reports whether neighbors may have cached another MAC address for
 // it. probed is false for a network without probes.
-func (t *Table) Started(k Key, h Holder, probed bool, now time.Time) (moved bool) {
+func (t *KnownAddresses) Started(k Key, h Holder, probed bool, now time.Time) (moved bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.changeLocked(k, now)
@@ -161,7 +156,7 @@ func (t *Table) Started(k Key, h Holder, probed bool, now time.Time) (moved bool
 }
 
 // Stopped records that an endpoint has given up its addresses. heldUntilNow is false if it may have lost them earlier.
-func (t *Table) Stopped(endpoint string, heldUntilNow bool, now time.Time) {
+func (t *KnownAddresses) Stopped(endpoint string, heldUntilNow bool, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, e := range t.entries {
@@ -178,7 +173,7 @@ func (t *Table) Stopped(endpoint string, heldUntilNow bool, now time.Time) {
 
 // changeLocked deletes the entries that have expired, and returns that of an address, which may be new.
 // The caller holds t.mu.
-func (t *Table) changeLocked(k Key, now time.Time) *entry {
+func (t *KnownAddresses) changeLocked(k Key, now time.Time) *entry {
 	maps.DeleteFunc(t.entries, func(_ Key, e *entry) bool { return e.expired(now) })
 	if t.entries == nil {
 		t.entries = map[Key]*entry{}

@@ -1,13 +1,12 @@
-// Package routerchange decides whether a LAN has a new IPv4 router, and describes what is stored about it. It does no I/O.
-package routerchange
+package gateway
 
 import (
 	"net/netip"
 	"slices"
 )
 
-// Facts is what is known about the routers of a subnet without sending a frame.
-type Facts struct {
+// Routers is what is known about the routers of a subnet without sending a frame.
+type Routers struct {
 	Subnet  netip.Prefix
 	First   netip.Addr   // the gateway with which the network was created
 	Present netip.Addr   // the gateway of the last start
@@ -15,8 +14,8 @@ type Facts struct {
 	Host    []netip.Addr // the host's default routers on the LAN, the best first
 }
 
-// Change is a new gateway. It replaces the present one only if it answers ARP.
-type Change struct {
+// RouterChange is a new gateway. It replaces the present one only if it answers ARP.
+type RouterChange struct {
 	To netip.Addr
 	// IfPresentSilent means that the present gateway stays if it answers too.
 	IfPresentSilent bool
@@ -24,22 +23,22 @@ type Change struct {
 	HostOnly bool
 }
 
-// Choose returns the zero Change if the gateway stays. Any device can act as a DHCP server, so a lease alone never leads
-// from a gateway that answers to an unknown one.
-func Choose(f Facts) Change {
+// ChooseRouter returns the zero RouterChange if the gateway stays. Any device can act as a DHCP server, so a lease
+// alone never leads from a gateway that answers to an unknown one.
+func ChooseRouter(f Routers) RouterChange {
 	switch {
 	case !f.Subnet.Contains(f.Leased):
 		best := slices.IndexFunc(f.Host, f.Subnet.Contains)
 		if best < 0 || slices.Contains(f.Host, f.Present) {
-			return Change{}
+			return RouterChange{}
 		}
-		return Change{To: f.Host[best], HostOnly: true}
+		return RouterChange{To: f.Host[best], HostOnly: true}
 	case f.Leased == f.Present:
-		return Change{}
+		return RouterChange{}
 	case slices.Contains(f.Host, f.Leased):
-		return Change{To: f.Leased}
+		return RouterChange{To: f.Leased}
 	case f.Leased == f.First && !slices.Contains(f.Host, f.Present): // A second server may have named the present one.
-		return Change{To: f.Leased}
+		return RouterChange{To: f.Leased}
 	}
-	return Change{To: f.Leased, IfPresentSilent: true}
+	return RouterChange{To: f.Leased, IfPresentSilent: true}
 }

@@ -1,6 +1,4 @@
-// Package parentchange finds out what has become of a LAN network's parent since the network was created: it may have
-// another name, be a port of a bridge or bond, or be in another subnet. It only queries the host's links.
-package parentchange
+package parent
 
 import (
 	"context"
@@ -8,13 +6,12 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/weftnet/weft/driver/internal/parent"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Host looks up the host's links. Links may omit their addresses.
-type Host struct {
+// HostLinks looks up the host's links. Links may omit their addresses.
+type HostLinks struct {
 	Link  func(ctx context.Context, name string) (datapath.LinkFacts, bool, error)
 	Links func() ([]datapath.LinkFacts, error)
 }
@@ -43,7 +40,7 @@ func (at Location) Err() error {
 func OnOwnVLAN(n record.Network) bool { return len(n.Parents) > 1 }
 
 // Locate finds a network's parent by its stored identity, which may be zero. inUse means that the network has endpoints.
-func Locate(ctx context.Context, h Host, n record.Network, stored Identity, inUse bool) (Location, error) {
+func Locate(ctx context.Context, h HostLinks, n record.Network, stored Identity, inUse bool) (Location, error) {
 	if !n.Parents[0].Existing {
 		dummy, _, err := h.Link(ctx, n.Parent())
 		return Location{Link: dummy, Lowest: n.Parent()}, err
@@ -81,7 +78,7 @@ func Locate(ctx context.Context, h Host, n record.Network, stored Identity, inUs
 
 // onTrunk locates a VLAN interface that weft creates. A trunk that has joined a bridge remains the trunk: Linux gives its
 // tagged frames to its VLAN interfaces first.
-func onTrunk(ctx context.Context, h Host, n record.Network, trunk datapath.LinkFacts) (Location, error) {
+func onTrunk(ctx context.Context, h HostLinks, n record.Network, trunk datapath.LinkFacts) (Location, error) {
 	if trunk.Name == "" {
 		return missing(ctx, h, n.Parents[0].Name)
 	}
@@ -95,14 +92,14 @@ func onTrunk(ctx context.Context, h Host, n record.Network, trunk datapath.LinkF
 }
 
 // masterOf returns the highest bridge or bond above a link if the network can use that, and else the link.
-func masterOf(ctx context.Context, h Host, n record.Network, link datapath.LinkFacts) (top datapath.LinkFacts, err error) {
+func masterOf(ctx context.Context, h HostLinks, n record.Network, link datapath.LinkFacts) (top datapath.LinkFacts, err error) {
 	top = link
 	for top.Master != "" {
 		if top, _, err = h.Link(ctx, top.Master); err != nil {
 			return link, err
 		}
 	}
-	if top.Name == n.Parent() || onLAN(n, top.Addrs) && parent.Usable(top, false) == nil {
+	if top.Name == n.Parent() || onLAN(n, top.Addrs) && Usable(top, false) == nil {
 		return top, nil
 	}
 	return link, nil
@@ -110,7 +107,7 @@ func masterOf(ctx context.Context, h Host, n record.Network, link datapath.LinkF
 
 // leaveMaster chooses between a link and the bridge or bond into which the network has followed it, and of which it is no
 // port now. The network returns only after the host's address: at boot, a sub-interface would keep the link from joining.
-func leaveMaster(ctx context.Context, h Host, n record.Network, link datapath.LinkFacts, inUse bool) (datapath.LinkFacts, error) {
+func leaveMaster(ctx context.Context, h HostLinks, n record.Network, link datapath.LinkFacts, inUse bool) (datapath.LinkFacts, error) {
 	master, exists, err := h.Link(ctx, n.Parent())
 	if err != nil || exists && isCard(master) { // A card has no ports.
 		return link, err
@@ -123,7 +120,7 @@ func leaveMaster(ctx context.Context, h Host, n record.Network, link datapath.Li
 }
 
 // missing returns the Location of a parent that was not found.
-func missing(ctx context.Context, h Host, name string) (Location, error) {
+func missing(ctx context.Context, h HostLinks, name string) (Location, error) {
 	_, taken, err := h.Link(ctx, name)
 	at := Location{NameTaken: taken, Cause: fmt.Sprintf("parent %s does not exist", name)}
 	at.Remedy = fmt.Sprintf("plug in or create %s; if it was renamed, run (before Linux 6.2, while it is down): ip link set NEW name %[1]s, "+

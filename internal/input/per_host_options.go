@@ -1,34 +1,32 @@
-package plugin
+package input
 
 import (
 	"fmt"
 	"strings"
-
-	"github.com/weftnet/weft/internal/input"
 )
 
-// HostValue is the value of an option on one host, or, if Host is [Others], on each host that the
+// HostValue is the value of an option on one host, or, if Host is [OtherHosts], on each host that the
 // option does not name. Host is as typed, with any space before the colon.
 type HostValue struct{ Host, Value string }
 
-// Others stands for all hosts that an option does not name.
-const Others = "*"
+// OtherHosts stands for all hosts that an option does not name.
+const OtherHosts = "*"
 
 // PerHost parses the value of an option that may differ from host to host, as in
 // host1:eth0,host2:ens3,*:eth1. So one command suits all hosts. A value without a colon is the same
 // for all.
 func PerHost(s string) ([]HostValue, error) {
 	if !strings.Contains(s, ":") {
-		return []HostValue{{Others, strings.TrimSpace(s)}}, nil
+		return []HostValue{{OtherHosts, strings.TrimSpace(s)}}, nil
 	}
 	var list []HostValue
-	for _, entry := range input.List(s) {
+	for _, entry := range List(s) {
 		host, value, _ := strings.Cut(entry, ":") // A value may have colons, but a host name has none.
 		if host == "" || value == "" {
 			return nil, fmt.Errorf("%q: not a host with its value; write HOST:VALUE, with commas between hosts", clip(entry))
 		}
-		if strings.TrimSpace(host) == Others {
-			host = Others
+		if strings.TrimSpace(host) == OtherHosts {
+			host = OtherHosts
 		}
 		list = append(list, HostValue{host, strings.TrimSpace(value)})
 	}
@@ -57,7 +55,7 @@ func OnHost(list []HostValue, host string) (string, error) {
 	if len(named) > 0 {
 		return named[0].Value, nil
 	}
-	if value, ok := values[Others]; ok {
+	if value, ok := values[OtherHosts]; ok {
 		return value, nil
 	}
 	return "", fmt.Errorf("this host, %[1]s, is not in the list; add %[1]s:VALUE", host)
@@ -75,8 +73,8 @@ func entriesFor(list []HostValue, host string) (named []HostValue) {
 
 // sameHost reports whether two host names are equal, apart from case, space, and a domain that only one of them has.
 func sameHost(a, b string) bool {
-	nameA, domainA, _ := strings.Cut(strings.TrimSuffix(input.Keyword(a), "."), ".")
-	nameB, domainB, _ := strings.Cut(strings.TrimSuffix(input.Keyword(b), "."), ".")
+	nameA, domainA, _ := strings.Cut(strings.TrimSuffix(Keyword(a), "."), ".")
+	nameB, domainB, _ := strings.Cut(strings.TrimSuffix(Keyword(b), "."), ".")
 	return nameA == nameB && (domainA == domainB || domainA == "" || domainB == "")
 }
 
@@ -97,7 +95,7 @@ func FindInexactHost(option, host string) (found InexactHost, ok bool) {
 		switch v.Host {
 		case host:
 			return found, false
-		case Others:
+		case OtherHosts:
 			found.Others = v.Value
 		}
 	}

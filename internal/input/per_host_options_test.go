@@ -1,18 +1,18 @@
-package plugin_test
+package input_test
 
 import (
 	"testing"
 
-	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/input"
 )
 
 // onHost returns the value for a host, or the error.
 func onHost(option, host string) string {
-	list, err := plugin.PerHost(option)
+	list, err := input.PerHost(option)
 	if err != nil {
 		return err.Error()
 	}
-	v, err := plugin.OnHost(list, host)
+	v, err := input.OnHost(list, host)
 	if err != nil {
 		return err.Error()
 	}

@@ -1,12 +1,11 @@
-// Package servicetypes lists the mDNS and SSDP service types for the option discovery_types.
-package servicetypes
+package optionspec
 
 import "strings"
 
-// Default lists the service types relayed by default: media, printers and home automation. Remote logins and
+// DefaultDiscoveryTypes lists the service types relayed by default: media, printers and home automation. Remote logins and
 // routers' port forwarding are left out. A type added here would cross on existing networks too, so the driver stores
 // further defaults in the records of new networks.
-var Default = strings.Fields(`
+var DefaultDiscoveryTypes = strings.Fields(`
 	_http._tcp _https._tcp
 	_airplay._tcp _raop._tcp _companion-link._tcp _mediaremotetv._tcp _googlecast._tcp _androidtvremote2._tcp
 	_spotify-connect._tcp _sonos._tcp _daap._tcp _plexmediasvr._tcp _xbmc-jsonrpc-h._tcp
