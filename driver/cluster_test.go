@@ -37,14 +37,14 @@ func (b spanning) Network(n record.Network) datapath.State {
 	}
 	s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetTunnels, Port: n.Port})
 	s.VXLANs = []datapath.VXLAN{{Name: "wfx" + s.Bridges[0].Name[3:], Master: s.Bridges[0].Name, VNI: n.VNI, Port: n.Port, Local: n.Underlay, MTU: n.MTU}}
-	s.Shortcuts = []datapath.FastPath{{Tunnel: s.VXLANs[0].Name, Link: s.VXLANs[0].Name}}
+	s.FastPaths = []datapath.FastPath{{Tunnel: s.VXLANs[0].Name, Link: s.VXLANs[0].Name}}
 	return s
 }
 
 func (b spanning) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	s := b.Bridge.Endpoint(n, e)
-	s.Shortcuts = []datapath.FastPath{{Tunnel: "wfx" + s.Veths[0].Master[3:], Link: s.Veths[0].Name}}
-	s.ServicePorts = []datapath.ServicePort{{Tunnel: s.Shortcuts[0].Tunnel, Link: s.Veths[0].Name}}
+	s.FastPaths = []datapath.FastPath{{Tunnel: "wfx" + s.Veths[0].Master[3:], Link: s.Veths[0].Name}}
+	s.ServicePorts = []datapath.ServicePort{{Tunnel: s.FastPaths[0].Tunnel, Link: s.Veths[0].Name}}
 	return s
 }
 

@@ -31,7 +31,7 @@ func (d *Driver) noteOwnDNS(n *network, req plugin.CreateEndpointRequest) {
 // queries. The routes to public and listed addresses stay, so that no second network takes that traffic.
 // The caller holds e.mu.
 func (d *Driver) addDNSDefaultRouteLocked(at *mode.Attachment, n *network, e *endpoint) {
-	if !d.dnsDefaultRoute || !n.rec.GaveNoDefaultRoute(e.rec) || e.rec.WayOut {
+	if !d.dnsDefaultRoute || !n.rec.GaveNoDefaultRoute(e.rec) || e.rec.EgressGateway {
 		return
 	}
 	d.mu.Lock()

@@ -63,7 +63,7 @@
 // network and e the endpoint that it works on. It may take the locks that come later in the order. "n.mu" means at
 // least for reading. Whoever holds e.mu holds n.mu too, so n.mu for writing stands in for the e.mu of all its endpoints.
 //
-// [Driver.Recover] and [Driver.DropForgottenNetworks] run before the first call, and use some fields without their locks.
+// [Driver.Recover] and [Driver.DropStaleNetworks] run before the first call, and use some fields without their locks.
 //
 // [Driver.Reconcile] compares with only Driver.mu. If it finds a difference, which may be a request
 // in progress, it takes the other locks and compares again. So two calls may run at once.

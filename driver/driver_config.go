@@ -217,11 +217,11 @@ type IPAM struct {
 	// the ID is certain.
 	SolePool      func(lan string, subnet netip.Prefix) string
 	PoolOfAddress func(lan string, subnet netip.Prefix, a netip.Addr) string
-	// ReleaseForgottenPool releases a pool and its addresses in place of the engine, unless another network may have the
+	// ReleaseStalePool releases a pool and its addresses in place of the engine, unless another network may have the
 	// pool. RestoreReservation adds one of the returned reservations to a pool, if that has its address.
-	ReleaseForgottenPool func(ctx context.Context, poolID string, auxiliary []netip.Addr) (reservations []string, released bool)
-	RestoreReservation   func(ctx context.Context, poolID, reservation string)
-	// EndingReservations returns the reservations that ReleaseForgottenPool would return. It may be nil.
+	ReleaseStalePool   func(ctx context.Context, poolID string, auxiliary []netip.Addr) (reservations []string, released bool)
+	RestoreReservation func(ctx context.Context, poolID, reservation string)
+	// EndingReservations returns the reservations that ReleaseStalePool would return. It may be nil.
 	EndingReservations func(poolID string) []string
 }
 

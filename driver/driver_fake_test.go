@@ -173,7 +173,7 @@ func (k *fakeKernel) ensure(s datapath.State, made *datapath.State) (lines []str
 			made.ServiceEntries = append(made.ServiceEntries, e)
 		}
 	}
-	for _, c := range s.Shortcuts {
+	for _, c := range s.FastPaths {
 		if k.shortcuts[c.Key()] != c {
 			k.shortcuts[c.Key()] = c
 			say(c)
@@ -423,7 +423,7 @@ func (k *fakeKernel) remove(s datapath.State) {
 	for _, e := range s.ServiceEntries {
 		delete(k.services, e.Key())
 	}
-	for _, c := range s.Shortcuts {
+	for _, c := range s.FastPaths {
 		delete(k.shortcuts, c.Key())
 	}
 	for _, v := range s.VXLANs {
@@ -492,7 +492,7 @@ func (k *fakeKernel) unsortedLocked() datapath.State {
 		s.ServiceEntries = append(s.ServiceEntries, e)
 	}
 	for _, c := range k.shortcuts {
-		s.Shortcuts = append(s.Shortcuts, c)
+		s.FastPaths = append(s.FastPaths, c)
 	}
 	for _, v := range k.veths {
 		if !k.home[v.Name] {
@@ -531,7 +531,7 @@ func (k *fakeKernel) ownedLocked() datapath.State {
 	sortByText(s.Neighbors)
 	sortByText(s.ServicePorts)
 	sortByText(s.ServiceEntries)
-	sortByText(s.Shortcuts)
+	sortByText(s.FastPaths)
 	sortByText(s.Parents)
 	sortByText(s.Children)
 	sortByText(s.Routes)

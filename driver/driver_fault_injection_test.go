@@ -203,7 +203,7 @@ func parts(s, have datapath.State) (list []part) {
 		add("make veth", datapath.State{Veths: []datapath.Veth{v}})
 	}
 	add("make entries", datapath.State{
-		Forwards: s.Forwards, Neighbors: s.Neighbors, Shortcuts: s.Shortcuts, ServicePorts: s.ServicePorts,
+		Forwards: s.Forwards, Neighbors: s.Neighbors, FastPaths: s.FastPaths, ServicePorts: s.ServicePorts,
 		ServiceEntries: s.ServiceEntries,
 	})
 	for _, x := range s.Sockets {
@@ -228,7 +228,7 @@ func removals(s datapath.State) (list []part) {
 		add("let go of port", datapath.State{Sockets: []datapath.Socket{x}})
 	}
 	add("drop entries", datapath.State{
-		Forwards: s.Forwards, Neighbors: s.Neighbors, Shortcuts: s.Shortcuts, ServicePorts: s.ServicePorts,
+		Forwards: s.Forwards, Neighbors: s.Neighbors, FastPaths: s.FastPaths, ServicePorts: s.ServicePorts,
 		ServiceEntries: s.ServiceEntries,
 	})
 	for _, r := range s.Routes {

@@ -202,7 +202,7 @@ func (d *Driver) adoptEndpointLocked(ctx context.Context, n *network, rec record
 		if v.MTU != n.rec.FirstMTU() {
 			rec.MTU = v.MTU
 		}
-		rec.Hairpin, rec.WayOut = v.Hairpin, wasEgressGateway(n.rec, rec, have)
+		rec.Hairpin, rec.EgressGateway = v.Hairpin, wasEgressGateway(n.rec, rec, have)
 		rec.NoDefaultRoute = mode.HadNoDefaultRoute(rec, have)
 	}
 	have.Sockets = append(have.Sockets, unclaimed.Unheld(have)...) // Recreating the network may have left the ports without sockets.

@@ -402,7 +402,7 @@ func (r *rig) empty() {
 		r.t.Errorf("left in the kernel:\n%s", t)
 	}
 	list := slices.DeleteFunc(r.records(), func(key string) bool {
-		return strings.HasPrefix(key, record.KeptPortsPrefix) || strings.HasPrefix(key, savedports.GrantsPrefix) ||
+		return strings.HasPrefix(key, record.RemovedNetworkPortsPrefix) || strings.HasPrefix(key, savedports.GrantsPrefix) ||
 			strings.HasPrefix(key, lastgroups.Prefix) || strings.HasPrefix(key, savedpolicy.Prefix)
 	})
 	if len(list) > 0 {

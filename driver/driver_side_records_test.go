@@ -41,7 +41,7 @@ func TestReadableRefusesSideRecordOfLaterRelease(t *testing.T) {
 	for _, prefix := range []string{"parent/", "swarm-network/", "router/"} {
 		nets := newMemoryStore()
 		setRecord(t, nets, prefix+net1, `{"Version":1,"Later":true}`)
-		err := Readable(t.Context(), nets, newMemoryStore())
+		err := CheckRecords(t.Context(), nets, newMemoryStore())
 		if !strings.Contains(fmt.Sprint(err), prefix+net1) {
 			t.Errorf("%s: got %v, want an error that names the record", prefix, err)
 		}

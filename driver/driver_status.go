@@ -58,7 +58,7 @@ func (d *Driver) statusFromMemory() status.Status {
 		s.Unclaimed = strings.Split(text, "\n")
 	}
 	portNetworks := d.portNetworksLocked()
-	s.Drift, s.KeptPorts = d.drift, d.savedPorts.Status(portNetworks)
+	s.Drift, s.RemovedNetworkPorts = d.drift, d.savedPorts.Status(portNetworks)
 	s.RemovedPolicies = d.savedPorts.RemovedPolicies(portNetworks)
 	s.Drift.Repeating = d.repairs.endless(d.now())
 	if s.Drift.Repaired == nil {
@@ -87,7 +87,7 @@ func (d *Driver) statusFromMemory() status.Status {
 		ns.Ports = status.Elsewhere(n.remote.Elements)
 		ns.EmptyGroups = n.table.Load().Empty(n.containersLocked())
 		ns.SharedGroups = d.sharesGroups(n.rec)
-		ns.Remembered = status.Remembered(d.savedPorts.OnNetwork(n.id))
+		ns.SavedPorts = status.SavedPorts(d.savedPorts.OnNetwork(n.id))
 		if warning, remedy := d.socketWarningLocked(n); warning != "" {
 			ns.Warning, ns.Remedy = warning, remedy
 		}
@@ -111,7 +111,7 @@ func (d *Driver) statusFromMemory() status.Status {
 			es.DNSAfterRestart = dnsAfterRestartLocked(n, e)
 			es.ClosedPorts = d.closedPortsLocked(e)
 			es.PrivateOnly = e.privateOnly
-			es.WithheldPorts = d.blockedPortsLocked(portNetworks, e)
+			es.BlockedPorts = d.blockedPortsLocked(portNetworks, e)
 			if e.holdsLocked() { // An endpoint that has left or lost its link has no routes, and waits for none.
 				es.Announcement = rec.Announcement(n.rec.Options)
 				es.Conflicts = d.conflictsLocked(n, e)
@@ -119,7 +119,7 @@ func (d *Driver) statusFromMemory() status.Status {
 			s.Endpoints = append(s.Endpoints, es)
 		}
 		own := s.Endpoints[len(s.Endpoints)-ns.Endpoints:]
-		ns.CheckWayOut(own)
+		ns.CheckEgressGateway(own)
 		d.describeRoutersLocked(n, &ns, own)
 		s.Networks = append(s.Networks, ns)
 	}

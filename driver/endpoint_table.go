@@ -12,7 +12,7 @@ import (
 // inUseErrorLocked returns the error for an address of rec that another endpoint has.
 // The caller holds e.mu or d.mu.
 func inUseErrorLocked(e *endpoint, rec record.Endpoint) error {
-	if rec.WayOut && e.rec.WayOut && rec.Network == e.rec.Network {
+	if rec.EgressGateway && e.rec.EgressGateway && rec.Network == e.rec.Network {
 		return fmt.Errorf("network %s already has an egress gateway, at %s; "+
 			"stop that container, which `docker network inspect %[1]s` names, or remove this one from the group",
 			record.Short(e.rec.Network), e.rec.Addresses())

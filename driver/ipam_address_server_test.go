@@ -72,7 +72,7 @@ func TestEndpointGetsMACAndLabelsFromAddressServer(t *testing.T) {
 
 	var addresses *ipam.IPAM
 	r := newRigWith(t, func(c *Config) {
-		c.Served = func(p netip.Prefix) bool { return addresses.StockOf(p, netip.Addr{}) != nil }
+		c.Served = func(p netip.Prefix) bool { return addresses.PrefetchPool(p, netip.Addr{}) != nil }
 		c.Bind = func(ctx context.Context, q ipamapi.Request, chosenMAC bool) (map[string]string, error) {
 			return addresses.Bind(ctx, q, chosenMAC)
 		}

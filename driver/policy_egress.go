@@ -36,7 +36,7 @@ func (d *Driver) admitEgress(n record.Network, modern bool) error {
 //
 // Upstream: Docker 27.5.1, 29.6.0: daemon/libnetwork/default_gateway.go, getGatewayEndpoint.
 func (d *Driver) publishAtJoinLocked(ctx context.Context, n *network, e *endpoint, sandbox string, portMap publish.Map) error {
-	if !n.rec.GaveNoDefaultRoute(e.rec) || e.rec.WayOut {
+	if !n.rec.GaveNoDefaultRoute(e.rec) || e.rec.EgressGateway {
 		return nil
 	}
 	d.mu.Lock()
@@ -72,7 +72,7 @@ func (d *Driver) unpublishJoined(ctx context.Context, networkID, endpointID stri
 	return list, err
 }
 
-// markEgressGateway records in a new endpoint whether it is its network's egress gateway (WayOut). name is the container's
+// markEgressGateway records in a new endpoint whether it is its network's egress gateway (EgressGateway). name is the container's
 // name, or "". A name that arrives later is of no use: Join gives all other containers routes, which would lead the
 // gateway's own packets back into it.
 func markEgressGateway(n record.Network, e *record.Endpoint, name string) error {
@@ -80,7 +80,7 @@ func markEgressGateway(n record.Network, e *record.Endpoint, name string) error 
 	if via.Container != "" && name == "" {
 		return via.ErrNameUnknown()
 	}
-	e.WayOut = via.Selects(name, e.Groups)
+	e.EgressGateway = via.Selects(name, e.Groups)
 	return nil
 }
 
@@ -103,7 +103,7 @@ func (d *Driver) checkEgressLoopLocked(n *network, joining *endpoint, sandbox st
 	defer d.mu.Unlock()
 	next := map[string][]string{} // next maps each sandbox to the sandboxes through which its packets leave.
 	for _, o := range d.networks {
-		out := o.holders[record.WayOutKey]
+		out := o.holders[record.EgressGatewayKey]
 		if out == nil || !out.holdsLocked() {
 			continue
 		}

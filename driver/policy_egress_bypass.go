@@ -29,7 +29,7 @@ const ownDNSPrefix = "owndns/"
 func (d *Driver) isBehindGatewayLocked(sandbox string) bool {
 	return slices.ContainsFunc(d.siblings[sandbox], func(e *endpoint) bool {
 		n := d.networks[e.rec.Network]
-		return n != nil && n.rec.Options.Via.Set() && !e.rec.WayOut && !e.deleting
+		return n != nil && n.rec.Options.Via.Set() && !e.rec.EgressGateway && !e.deleting
 	})
 }
 
@@ -97,7 +97,7 @@ func (d *Driver) checkHostDNSLocked(n *network, joining *endpoint, sandbox strin
 // needsOwnDNSLocked reports whether the endpoint's container may have a default route only if it has --dns.
 // The caller holds e.mu or d.mu.
 func (n *network) needsOwnDNSLocked(e *endpoint) bool {
-	return n.requiresOwnDNS.Load() && !e.rec.WayOut
+	return n.requiresOwnDNS.Load() && !e.rec.EgressGateway
 }
 
 // hasGatewayLocked reports whether the endpoint gives its container a default route, unless a policy omits that.

@@ -360,7 +360,7 @@ func TestEgressGatewaySurvivesForeignRulesAndLostRecords(t *testing.T) {
 	// Without endpoint options, only the kernel shows that this container is the egress gateway.
 	h.ok("Adopt", h.d.Adopt(t.Context(), plugin.CreateEndpointRequest{NetworkID: net1, EndpointID: h.out,
 		Interface: &wire.EndpointInterface{Address: "10.1.0.11/24", AddressIPv6: "fd00:1::11/64", MacAddress: "02:00:00:01:00:02"}}, "/vpn"))
-	if !h.d.networks[net1].endpoints[h.out].rec.WayOut {
+	if !h.d.networks[net1].endpoints[h.out].rec.EgressGateway {
 		t.Error("the restored record is not that of an egress gateway")
 	}
 	_, err := h.d.handleDeleteNetwork(t.Context(), wire.DeleteNetworkRequest{NetworkID: net1})

@@ -108,9 +108,9 @@ func (d *Driver) closeAddedLocked(ctx context.Context, n *network, e *endpoint, 
 	return d.commitEndpointLocked(ctx, e, rec)
 }
 
-// addedToLocked returns the mappings that `weft publish` added to a sandbox's endpoints.
+// addedPortsLocked returns the mappings that `weft publish` added to a sandbox's endpoints.
 // The caller holds d.mu.
-func (d *Driver) addedToLocked(sandbox string) (list []record.Mapping) {
+func (d *Driver) addedPortsLocked(sandbox string) (list []record.Mapping) {
 	for _, e := range d.siblings[sandbox] {
 		list = append(list, e.rec.Added...)
 	}
@@ -121,7 +121,7 @@ func (d *Driver) addedToLocked(sandbox string) (list []record.Mapping) {
 func (d *Driver) expectsAdded(n *network, sandbox string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.offersSavedPortsLocked(n) || len(d.addedToLocked(sandbox)) > 0
+	return d.offersSavedPortsLocked(n) || len(d.addedPortsLocked(sandbox)) > 0
 }
 
 // hasAddedLocked reports whether the network has an endpoint with added ports.
@@ -142,7 +142,7 @@ func (n *network) hasAddedLocked() bool {
 func (d *Driver) inheritAddedLocked(ctx context.Context, n *network, e *endpoint, name string) {
 	d.mu.Lock()
 	holds, siblings := e.holdsLocked(), d.siblingRecordsLocked(e)
-	hasPorts := len(e.rec.Added) > 0 || len(d.addedToLocked(e.sandbox)) > 0 || d.savedPorts.HasName(name)
+	hasPorts := len(e.rec.Added) > 0 || len(d.addedPortsLocked(e.sandbox)) > 0 || d.savedPorts.HasName(name)
 	d.mu.Unlock()
 	if !holds || !hasPorts {
 		return
@@ -183,7 +183,7 @@ func (d *Driver) warnNamelessLocked(n *network, e *endpoint) {
 func (d *Driver) shareAdded(ctx context.Context, sandbox string) {
 	var list []record.Endpoint
 	d.mu.Lock()
-	if len(d.addedToLocked(sandbox)) > 0 {
+	if len(d.addedPortsLocked(sandbox)) > 0 {
 		for _, e := range d.siblings[sandbox] {
 			list = append(list, e.rec)
 		}

@@ -111,7 +111,7 @@ func TestAddedPortsFollowDefaultRoute(t *testing.T) {
 	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
 	given := binding(6, 80, "", 7080, 7080)
 	r.startOn(net1, ep1, "10.1.0.2/24", given)
-	if a := r.mustAdd("81 8080:80"); a.Remembered || !slices.Equal(a.Ports, []string{"8080:80/tcp", "32768:81/tcp"}) {
+	if a := r.mustAdd("81 8080:80"); a.SavedPorts || !slices.Equal(a.Ports, []string{"8080:80/tcp", "32768:81/tcp"}) {
 		t.Errorf("answer %+v", a)
 	}
 	r.mustAdd("8080:80")
@@ -198,7 +198,7 @@ func namingRig(t *testing.T, containerName *string) *rig {
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.startOn(net1, ep1, "10.1.0.2/24")
-	if !r.mustAdd("8080:80 8081:81").Remembered {
+	if !r.mustAdd("8080:80 8081:81").SavedPorts {
 		t.Error("the ports are not saved")
 	}
 	r.leaveNet1(ep1)
@@ -226,7 +226,7 @@ func TestSavedPortsReopenAtContainerStart(t *testing.T) {
 	if _, err := r.d.RemovePorts(t.Context(), publish.Request{Container: "web", Ports: []string{"8081"}}); err != nil {
 		t.Fatal(err)
 	}
-	if got := r.d.statusFromMemory().Networks[0].Remembered["web"]; !slices.Equal(got, []string{"8080:80/tcp"}) {
+	if got := r.d.statusFromMemory().Networks[0].SavedPorts["web"]; !slices.Equal(got, []string{"8080:80/tcp"}) {
 		t.Errorf("status has %q", got)
 	}
 	r.must("DeleteNetwork", `{"NetworkID":"`+net1+`"}`)

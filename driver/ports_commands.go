@@ -85,8 +85,8 @@ func (d *Driver) AddPorts(ctx context.Context, req publish.Request) (resp publis
 	}
 	resp.Ports = lines
 	resp.Missing = d.missingAddresses(openPortsOfLocked(list))
-	resp.Remembered = slices.ContainsFunc(results, func(p savedports.Published) bool { return p.Save })
-	if first := results[0]; resp.Remembered && len(first.Mappings) > 0 {
+	resp.SavedPorts = slices.ContainsFunc(results, func(p savedports.Published) bool { return p.Save })
+	if first := results[0]; resp.SavedPorts && len(first.Mappings) > 0 {
 		resp.NeedsSubnet = d.savedPorts.UnfixedSubnet(d.portNetworks(), first.Endpoint.ID, first.Mappings[0])
 	}
 	d.mu.Lock()
@@ -137,7 +137,7 @@ func checkPublisherLocked(name string, list []attached) error {
 		return nil
 	case len(list) == 0:
 		return fmt.Errorf("container %s: on no network of this plugin; connect it to one, or create it again with -p", name)
-	case len(list) == 1 && list[0].e.rec.WayOut:
+	case len(list) == 1 && list[0].e.rec.EgressGateway:
 		return fmt.Errorf("container %s: an egress gateway has its ports on its second network, and has none of this plugin; "+
 			"connect it to one, or create it again with -p", name)
 	case slices.ContainsFunc(list, func(a attached) bool { return len(a.e.closedPorts) > 0 }):

@@ -61,7 +61,7 @@ func (d *Driver) checkPortFree(ctx context.Context, r datapath.PortRequest) (uin
 // The caller holds n.mu.
 func (d *Driver) publishesIfAloneLocked(r endpointRequest) bool {
 	if r.n.rec.Options.NoDefaultRoute() {
-		return !r.rec.WayOut
+		return !r.rec.EgressGateway
 	}
 	at := d.backends[r.n.rec.Mode].Attach(r.n.rec, r.rec)
 	if len(at.Gateways) > 0 {

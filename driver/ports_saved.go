@@ -137,14 +137,14 @@ func (d *Driver) siblingRecordsLocked(e *endpoint) (list []record.Endpoint) {
 
 // blockedPortsLocked returns the mappings that an endpoint would serve, but that must stay closed.
 // The caller holds d.mu.
-func (d *Driver) blockedPortsLocked(networks savedports.Networks, e *endpoint) (list []status.WithheldPort) {
+func (d *Driver) blockedPortsLocked(networks savedports.Networks, e *endpoint) (list []status.BlockedPort) {
 	if !e.holdsLocked() || !e.rec.Programmed {
 		return nil
 	}
 	for _, m := range e.rec.Added {
 		err := d.savedPorts.Check(networks, e.rec, m)
 		if err != nil && !errors.Is(err, savedports.ErrUnpublished) && !savedports.IsOpen(networks, e.rec, m) {
-			list = append(list, status.WithheldPort{Port: m.String(), Reason: err.Error()})
+			list = append(list, status.BlockedPort{Port: m.String(), Reason: err.Error()})
 		}
 	}
 	return list

@@ -23,7 +23,7 @@ func (r *rig) wantBlocked(reason string) {
 	r.wantOpen()
 	var got string
 	for _, e := range r.d.statusFromMemory().Endpoints {
-		got += fmt.Sprint(e.WithheldPorts)
+		got += fmt.Sprint(e.BlockedPorts)
 	}
 	if !strings.Contains(got, reason) {
 		r.t.Errorf("blocked ports: %s, want %q", got, reason)

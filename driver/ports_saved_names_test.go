@@ -38,7 +38,7 @@ func portsOn(name, endpoint, port string) publish.Request {
 
 func (r *rig) wantSavedPorts(want string) {
 	r.t.Helper()
-	if got := fmt.Sprint(r.d.statusFromMemory().Networks[0].Remembered); got != want {
+	if got := fmt.Sprint(r.d.statusFromMemory().Networks[0].SavedPorts); got != want {
 		r.t.Errorf("saved ports: %s, want %s", got, want)
 	}
 }

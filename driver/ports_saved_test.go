@@ -55,7 +55,7 @@ func (r *rig) setLANOnlyPolicy() {
 func (r *rig) wantPortsOfRemovedNetworks(want string) {
 	r.t.Helper()
 	var got []string
-	for _, k := range r.d.statusFromMemory().KeptPorts {
+	for _, k := range r.d.statusFromMemory().RemovedNetworkPorts {
 		got = append(got, fmt.Sprint(k.Container, k.Ports))
 		if k.LostPolicy != "" {
 			got = append(got, "closed")
@@ -143,7 +143,7 @@ func (r *rig) savePortsForMaxNames(id string) {
 // storeSavedPorts writes the record of a network's saved ports, and restarts the driver.
 func (r *rig) storeSavedPorts(id string, ports map[string][]record.Mapping) {
 	r.t.Helper()
-	if err := put(r.t.Context(), r.nets, record.RememberedPrefix+id, record.Remembered{Version: store.RecordVersion, Ports: ports}); err != nil {
+	if err := put(r.t.Context(), r.nets, record.SavedPortsPrefix+id, record.SavedPorts{Version: store.RecordVersion, Ports: ports}); err != nil {
 		r.t.Fatal(err)
 	}
 	r.restart()

@@ -100,8 +100,8 @@ func (p *pass) compare(have datapath.State, want []wanted) difference {
 	// A recreated VXLAN device has lost its forwarding entries. It also has a new index, which fast path rules refer
 	// to.
 	for _, v := range lack.VXLANs {
-		if !have.NoShortcuts {
-			lack.Shortcuts = append(lack.Shortcuts, filter(all.Shortcuts, func(s datapath.FastPath) bool { return s.Tunnel == v.Name })...)
+		if !have.NoFastPaths {
+			lack.FastPaths = append(lack.FastPaths, filter(all.FastPaths, func(s datapath.FastPath) bool { return s.Tunnel == v.Name })...)
 		}
 		lack.Forwards = append(lack.Forwards, filter(all.Forwards, func(f datapath.Forward) bool { return f.Link == v.Name })...)
 	}

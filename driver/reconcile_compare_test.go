@@ -19,7 +19,7 @@ func tunnelState() datapath.State {
 			{Link: "wfx0", MAC: m, VTEP: vtep},
 		},
 		Neighbors: []datapath.Neighbor{{Link: "wfb0", Addr: netip.MustParseAddr("10.7.0.2"), MAC: m}},
-		Shortcuts: []datapath.FastPath{{Tunnel: "wfx0", Link: "wfx0"}, {Tunnel: "wfx0", Link: "wfx0", MAC: m}},
+		FastPaths: []datapath.FastPath{{Tunnel: "wfx0", Link: "wfx0"}, {Tunnel: "wfx0", Link: "wfx0", MAC: m}},
 	}
 }
 
@@ -34,9 +34,9 @@ func TestCompareFindsMissingAndStrayTunnelObjects(t *testing.T) {
 	}{
 		"nothing": {damage: func(*datapath.State) {}},
 		"device gone": {func(h *datapath.State) { h.VXLANs, h.Forwards = nil, nil },
-			datapath.State{VXLANs: s.VXLANs, Forwards: s.Forwards, Shortcuts: s.Shortcuts}, datapath.State{}},
+			datapath.State{VXLANs: s.VXLANs, Forwards: s.Forwards, FastPaths: s.FastPaths}, datapath.State{}},
 		"device otherwise": {func(h *datapath.State) { h.VXLANs[0].Local = other },
-			datapath.State{VXLANs: s.VXLANs, Forwards: s.Forwards, Shortcuts: s.Shortcuts}, datapath.State{}},
+			datapath.State{VXLANs: s.VXLANs, Forwards: s.Forwards, FastPaths: s.FastPaths}, datapath.State{}},
 		"entry gone":      {func(h *datapath.State) { h.Forwards = h.Forwards[:1] }, datapath.State{Forwards: s.Forwards[1:]}, datapath.State{}},
 		"half an entry":   {func(h *datapath.State) { h.Forwards[1].Altered = true }, datapath.State{Forwards: s.Forwards[1:]}, datapath.State{}},
 		"entry elsewhere": {func(h *datapath.State) { h.Forwards[1].VTEP = other }, datapath.State{Forwards: s.Forwards[1:]}, datapath.State{}},
@@ -45,12 +45,12 @@ func TestCompareFindsMissingAndStrayTunnelObjects(t *testing.T) {
 		"neighbor's MAC": {func(h *datapath.State) { h.Neighbors[0].MAC[5]++ }, datapath.State{Neighbors: s.Neighbors}, datapath.State{}},
 		"neighbor unknown": {func(h *datapath.State) { h.Neighbors[0].Addr = other }, datapath.State{Neighbors: s.Neighbors},
 			datapath.State{Neighbors: []datapath.Neighbor{{Link: "wfb0", Addr: other, MAC: s.Neighbors[0].MAC}}}},
-		"no shortcut":  {func(h *datapath.State) { h.Shortcuts = h.Shortcuts[:1] }, datapath.State{Shortcuts: s.Shortcuts[1:]}, datapath.State{}},
-		"hook spoiled": {func(h *datapath.State) { h.Shortcuts[0].Altered = true }, datapath.State{Shortcuts: s.Shortcuts[:1]}, datapath.State{}},
+		"no shortcut":  {func(h *datapath.State) { h.FastPaths = h.FastPaths[:1] }, datapath.State{FastPaths: s.FastPaths[1:]}, datapath.State{}},
+		"hook spoiled": {func(h *datapath.State) { h.FastPaths[0].Altered = true }, datapath.State{FastPaths: s.FastPaths[:1]}, datapath.State{}},
 		"shortcut unknown": {func(h *datapath.State) {
-			h.Shortcuts = append(h.Shortcuts, datapath.FastPath{Tunnel: "wfx0", MAC: s.Shortcuts[1].MAC})
-		}, datapath.State{}, datapath.State{Shortcuts: []datapath.FastPath{{Tunnel: "wfx0", MAC: s.Shortcuts[1].MAC}}}},
-		"none to be had": {func(h *datapath.State) { h.Shortcuts, h.NoShortcuts, h.VXLANs = nil, true, nil },
+			h.FastPaths = append(h.FastPaths, datapath.FastPath{Tunnel: "wfx0", MAC: s.FastPaths[1].MAC})
+		}, datapath.State{}, datapath.State{FastPaths: []datapath.FastPath{{Tunnel: "wfx0", MAC: s.FastPaths[1].MAC}}}},
+		"none to be had": {func(h *datapath.State) { h.FastPaths, h.NoFastPaths, h.VXLANs = nil, true, nil },
 			datapath.State{VXLANs: s.VXLANs, Forwards: s.Forwards}, datapath.State{}},
 		"another device": {func(h *datapath.State) { h.VXLANs = append(h.VXLANs, datapath.VXLAN{Name: "wfx1"}) },
 			datapath.State{}, datapath.State{VXLANs: []datapath.VXLAN{{Name: "wfx1"}}}},

@@ -40,7 +40,7 @@ func newSwarmNode(t *testing.T, bootID string, engineVisible bool) *swarmNode {
 		c.EngineRunning = func() bool { return engineVisible }
 		c.SolePool = func(string, netip.Prefix) string { return "" }
 		c.PoolOfAddress = func(string, netip.Prefix, netip.Addr) string { return "pool" }
-		c.ReleaseForgottenPool = n.releasePool
+		c.ReleaseStalePool = n.releasePool
 		c.EndingReservations = func(string) []string { return n.reservations }
 		c.RestoreReservation = func(_ context.Context, _, r string) { n.reservations = append(n.reservations, r) }
 	})
@@ -88,7 +88,7 @@ func (n *swarmNode) restartIn(bootID string, beforeEngine bool) bool {
 	n.t.Helper()
 	n.bootID = bootID
 	n.restart()
-	if err := n.d.DropForgottenNetworks(n.t.Context(), beforeEngine); err != nil {
+	if err := n.d.DropStaleNetworks(n.t.Context(), beforeEngine); err != nil {
 		n.t.Fatal(err)
 	}
 	_, exists := n.d.networkRecord(swm1)

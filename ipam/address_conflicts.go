@@ -91,7 +91,7 @@ func (i *IPAM) noteConflict(r addressRequest, a netip.Addr, why error) {
 	default:
 		p.leases.Decline(l, why)
 		var device probehint.InUseError
-		otherMAC := errors.As(why, &device) && device.MAC != l.Station.MAC
+		otherMAC := errors.As(why, &device) && device.MAC != l.Identity.MAC
 		if l.OwnMAC != [6]byte{} && !otherMAC {
 			l.Void = true // the device may have taken over the MAC address with which the client asked, and so its lease
 		}

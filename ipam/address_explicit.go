@@ -17,7 +17,7 @@ import (
 
 // assignExplicit assigns the requested address, and reports whether it was assigned before.
 func (i *IPAM) assignExplicit(ctx context.Context, p *pool, r addressRequest) (again bool, err error) {
-	shared, checkedSwarm := p.Global(), !i.led
+	shared, checkedSwarm := p.Global(), !i.leaderAssigns
 	for {
 		m, err := p.markExplicit(r, shared, checkedSwarm)
 		switch {

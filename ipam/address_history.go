@@ -24,7 +24,7 @@ func (i *IPAM) Assigned(lan string, prefix netip.Prefix, a netip.Addr, endpoint 
 		p.mu.Lock()
 		p.Own(a)
 		if l := p.leases.At(a); l != nil && a.Is6() && mac != (options.MAC{}) {
-			l.Station.MAC = mac // the container uses the MAC address of its IPv4 lease
+			l.Identity.MAC = mac // the container uses the MAC address of its IPv4 lease
 		}
 		p.mu.Unlock()
 	}
@@ -33,7 +33,7 @@ func (i *IPAM) Assigned(lan string, prefix netip.Prefix, a netip.Addr, endpoint 
 		text = net.HardwareAddr(mac[:]).String()
 	}
 	i.history.Assigned(keys, endpoint, text)
-	if s := i.StockOf(prefix, a); s != nil {
+	if s := i.PrefetchPool(prefix, a); s != nil {
 		s.Changed() // the address's labels may have arrived before the endpoint existed
 	}
 }

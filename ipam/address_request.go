@@ -302,7 +302,7 @@ func (i *IPAM) markNext(p *pool, r addressRequest) (nextMark, error) {
 	}
 	var lost []allocator.Binding
 	if !ok {
-		a, lost, ok = p.OldestThrowaway(r.search())
+		a, lost, ok = p.OldestGenerated(r.search())
 	}
 	switch {
 	case ok:

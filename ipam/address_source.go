@@ -15,7 +15,7 @@ import (
 type authority interface {
 	// savePoolLocked creates or replaces the record of a pool. It may adapt the pool configuration to that of other hosts.
 	// The caller holds the changes lock.
-	savePoolLocked(ctx context.Context, t *poolconfig.Terms, extra store.Batch) error
+	savePoolLocked(ctx context.Context, t *poolconfig.Config, extra store.Batch) error
 	// allocate assigns an address. reserved means that the address is reserved for the container's name.
 	allocate(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error)
 	// put creates the record of an address. It returns store.ErrExists if another host has the
@@ -39,7 +39,7 @@ func (i *IPAM) authority(k space.Pool) authority {
 // local is the authority for pools of this host alone.
 type local struct{ *IPAM }
 
-func (d local) savePoolLocked(ctx context.Context, t *poolconfig.Terms, extra store.Batch) error {
+func (d local) savePoolLocked(ctx context.Context, t *poolconfig.Config, extra store.Batch) error {
 	return d.store.PutPool(ctx, t.Pool, t.Record(), extra)
 }
 

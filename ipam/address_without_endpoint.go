@@ -79,7 +79,7 @@ func (i *IPAM) releaseIfEnded(ctx context.Context, p *pool, r addressRequest) {
 // engine will release its address later, when another container might have it.
 func (i *IPAM) noEndpoint(p *pool) func(netip.Addr) bool {
 	_, known := i.networksOf(p.Tenant()).Used(p.Prefix)
-	if id, _ := i.holder(p.Pool); !known || i.led && swarm.IsNetwork(id) {
+	if id, _ := i.holder(p.Pool); !known || i.leaderAssigns && swarm.IsNetwork(id) {
 		return func(netip.Addr) bool { return false }
 	}
 	used, all := i.users(p.Pool)
@@ -209,7 +209,7 @@ const (
 // Upstream: Docker 20.10.24, 28.5.2, 29.6.0: daemon/libnetwork/network.go, createEndpoint.
 func (i *IPAM) releaseSibling(ctx context.Context, r addressRequest, requestedAt time.Time) {
 	id, held := i.holder(r.id.Pool)
-	if i.led && swarm.IsNetwork(id) || r.kind == allocator.Gateway || r.id.Global() || !held && (r.id.DHCP() == "" || r.id.Prefix.Addr().Is4()) {
+	if i.leaderAssigns && swarm.IsNetwork(id) || r.kind == allocator.Gateway || r.id.Global() || !held && (r.id.DHCP() == "" || r.id.Prefix.Addr().Is4()) {
 		return
 	}
 	var p *pool

@@ -219,14 +219,14 @@ func (p *pool) macOf(a netip.Addr) (options.MAC, bool) {
 		return options.MAC{}, false
 	}
 	if l := p.leases.At(a); l != nil {
-		return l.Station.MAC, true
+		return l.Identity.MAC, true
 	}
 	r, _ := p.Reservation(p.ReservedFor(a))
 	if r.MAC == (options.MAC{}) {
 		r.MAC = p.pins.In(p.Pool)[a].MAC
 	}
-	if r.MAC == (options.MAC{}) && p.stock != nil {
-		mac, _ := net.ParseMAC(p.stock.MAC(a)) // the server may have sent no MAC address
+	if r.MAC == (options.MAC{}) && p.prefetched != nil {
+		mac, _ := net.ParseMAC(p.prefetched.MAC(a)) // the server may have sent no MAC address
 		copy(r.MAC[:], mac)
 	}
 	return r.MAC, r.MAC != options.MAC{}

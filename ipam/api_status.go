@@ -16,8 +16,8 @@ type Status struct {
 	DHCP leases.Counts `json:"dhcp"`
 	// Unreleased lists the removed networks that could not be released at their address server yet, with the reasons.
 	Unreleased []string `json:"unreleased,omitempty"`
-	// KeptNames has the addresses that names had in removed networks.
-	KeptNames []poolstatus.KeptName `json:"keptNames,omitempty"`
+	// SavedBindings has the addresses that names had in removed networks.
+	SavedBindings []poolstatus.SavedBinding `json:"keptNames,omitempty"`
 	// Pins has the addresses of `weft address pin`.
 	Pins []poolstatus.Pin `json:"pins,omitempty"`
 	// IdleLeases has the addresses that DHCP servers hold for stopped or removed containers.
@@ -34,7 +34,7 @@ func (i *IPAM) Status(ctx context.Context) Status {
 	slices.SortFunc(pools, func(a, b *pool) int {
 		return cmp.Or(-cmp.Compare(a.Space, b.Space), a.Prefix.Addr().Compare(b.Prefix.Addr()), a.Prefix.Bits()-b.Prefix.Bits())
 	})
-	s := Status{Pools: []poolstatus.Pool{}, DHCP: i.dhcp.Total(), Unreleased: i.stocks.Unreleased(), KeptNames: i.savedBindingsStatus(), Pins: i.pinsStatus()}
+	s := Status{Pools: []poolstatus.Pool{}, DHCP: i.dhcp.Total(), Unreleased: i.prefetch.Unreleased(), SavedBindings: i.savedBindingsStatus(), Pins: i.pinsStatus()}
 	s.IdleLeases = i.idleLeasesStatus()
 	s.StaticRanges = i.staticStatus()
 	s.DisplacedNames = i.displacedStatus()
@@ -47,9 +47,9 @@ func (i *IPAM) Status(ctx context.Context) Status {
 		}
 		p.mu.Lock()
 		lost := p.Expire(i.now())
-		st := poolstatus.Of(&p.Terms, p.Book, p.claims, p.leases)
+		st := poolstatus.Of(&p.Config, p.Allocator, p.claims, p.leases)
 		if p.blocks != nil {
-			st.Blocks, st.Free = p.blocks.Report(p.Book)
+			st.Blocks, st.Free = p.blocks.Report(p.Allocator)
 			st.OtherBlocks = p.blocks.OtherBlocks()
 			st.PreviousOnly = previousOnly
 		}
@@ -59,9 +59,9 @@ func (i *IPAM) Status(ctx context.Context) Status {
 		}
 		p.mu.Unlock()
 		i.forgetNames(ctx, p, lost)
-		if p.stock != nil {
-			st.Server = p.stock.Status()
-			if a := p.stock.Settings().Gateway; a.IsValid() && st.Gateway == "" { // the engine may never have requested the server's gateway
+		if p.prefetched != nil {
+			st.Server = p.prefetched.Status()
+			if a := p.prefetched.Settings().Gateway; a.IsValid() && st.Gateway == "" { // the engine may never have requested the server's gateway
 				st.Gateway = a.String()
 				if assignable(p.Pool, a) {
 					st.Used++

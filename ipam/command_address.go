@@ -206,8 +206,8 @@ func (i *IPAM) commandRelease(ctx context.Context, p *pool, o Order) (string, er
 	if used != nil {
 		holder = used(o.Address)
 	}
-	if !taken && p.stock != nil {
-		if freed, err := p.stock.ReleaseOrphans(ctx, o.Address); err != nil || len(freed) > 0 {
+	if !taken && p.prefetched != nil {
+		if freed, err := p.prefetched.ReleaseOrphans(ctx, o.Address); err != nil || len(freed) > 0 {
 			return freedText(freed), err
 		}
 	}
@@ -245,8 +245,8 @@ func (i *IPAM) commandReleaseStranded(ctx context.Context, o Order) (string, err
 	for _, p := range i.poolsWhere(func(k space.Pool) bool { return o.matchesPool(k) && !o.Address.IsValid() }) {
 		these, err := i.freeStranded(ctx, p, nil)
 		freed = append(freed, these...)
-		if err == nil && p.stock != nil {
-			these, err = p.stock.ReleaseOrphans(ctx, netip.Addr{})
+		if err == nil && p.prefetched != nil {
+			these, err = p.prefetched.ReleaseOrphans(ctx, netip.Addr{})
 			freed = append(freed, these...)
 		}
 		if err != nil && len(freed) > 0 {
@@ -285,7 +285,7 @@ func (i *IPAM) commandForget(ctx context.Context, p *pool, o Order) (string, err
 	static := p.isStaticLocked(a)
 	p.mu.Unlock()
 	if static && !option {
-		if err := p.stock.SetStatic(ctx, a, false); err != nil {
+		if err := p.prefetched.SetStatic(ctx, a, false); err != nil {
 			return "", err
 		}
 	}
@@ -343,8 +343,8 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 			return "", fmt.Errorf("%w; %w", &divided.NotOwnedError{Addr: r.Addr}, err)
 		}
 	}
-	if p.stock != nil && !p.stock.Owns(r.Addr) { // the server may grant an address that this host does not own to another host
-		if err := p.stock.GetStatic(ctx, r.Addr); err != nil {
+	if p.prefetched != nil && !p.prefetched.Owns(r.Addr) { // the server may grant an address that this host does not own to another host
+		if err := p.prefetched.GetStatic(ctx, r.Addr); err != nil {
 			return "", err
 		}
 	}
@@ -423,11 +423,11 @@ func (i *IPAM) putReserved(ctx context.Context, p *pool, change func(map[string]
 }
 
 // draftReserved returns a copy of the pool's configuration with changed reservations.
-func (p *pool) draftReserved(change func(map[string]options.Reservation) error) (poolconfig.Terms, error) {
+func (p *pool) draftReserved(change func(map[string]options.Reservation) error) (poolconfig.Config, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
-		return poolconfig.Terms{}, errPoolGone
+		return poolconfig.Config{}, errPoolGone
 	}
 	next := p.Draft()
 	if next.Added == nil {

@@ -68,7 +68,7 @@ func (i *IPAM) commandReleaseRemoved(ctx context.Context, o Order) (string, erro
 		if ctx.Err() != nil {
 			return "", fmt.Errorf("out of time after %d leases; repeat the command", len(lines))
 		}
-		l.Station.Gone = true // port security would count all these MAC addresses at once
+		l.Identity.Gone = true // port security would count all these MAC addresses at once
 		i.endIdle(ctx, l)
 		lines = append(lines, fmt.Sprintf("the lease of %s for %s is released at the DHCP server", l.Address, l.name()))
 	}

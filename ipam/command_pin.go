@@ -45,7 +45,7 @@ func (i *IPAM) commandPin(ctx context.Context, o Order) (string, error) {
 		return "", fmt.Errorf("address %s of %s: not leased, as from %s; restart the container while the DHCP server answers, and try again",
 			o.Address, o.Name, options.Fallback)
 	case leased && leases.NameOf(lease.Key) == "": // a reservation keeps the client of its name
-		pin.Client, pin.ClientKey = lease.Station, lease.Key
+		pin.Client, pin.ClientKey = lease.Identity, lease.Key
 	}
 	if err := i.pins.Put(ctx, pin); err != nil {
 		return "", err

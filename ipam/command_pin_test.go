@@ -85,8 +85,8 @@ func TestPinnedClientSurvivesEngineUpgrade(t *testing.T) {
 	l.stopContainers(firstLeased)
 	l.addressFor(leasedPool, "web", firstLeased)
 	lease, _ := l.only().leases.Last(netip.MustParseAddr(firstLeased))
-	if lease.Station.MAC != mac || lease.Station.Name != "web" {
-		t.Errorf("client %+v, want web with %x", lease.Station, mac)
+	if lease.Identity.MAC != mac || lease.Identity.Name != "web" {
+		t.Errorf("client %+v, want web with %x", lease.Identity, mac)
 	}
 }
 

@@ -34,10 +34,10 @@ func (q *leaseRequest) advise(lan lanRecords) error {
 	case fixed == q.rules.Reserved:
 		return adviseStatic(q.failure, fixed)
 	case q.ownMAC != [6]byte{}:
-		return adviseOnRefusedMAC(q.failure, fixed, q.record.Station.MAC)
+		return adviseOnRefusedMAC(q.failure, fixed, q.record.Identity.MAC)
 	}
 	return fmt.Errorf("%w; if the server reserves %s for a MAC address, run `weft address reserve CONTAINER %[2]s MAC`",
-		adviseStatic(adviseOnRoutersReservation(q.failure, q.record.Station.MAC), fixed), fixed)
+		adviseStatic(adviseOnRoutersReservation(q.failure, q.record.Identity.MAC), fixed), fixed)
 }
 
 // adviseOnRoutersReservation names the reservation that may be why a server offers another address. The offer does not

@@ -156,7 +156,7 @@ func TestLeaseWithoutRecordedIdentityIsNotInTheWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.restart() // with a server that knows the client by its identifier
-	h.server.leases[netip.MustParseAddr(firstLeased)] = serverLease{h.only().savedLeases()["name nas"].Station.IAID, h.clock.Add(time.Hour)}
+	h.server.leases[netip.MustParseAddr(firstLeased)] = serverLease{h.only().savedLeases()["name nas"].Identity.IAID, h.clock.Add(time.Hour)}
 	h.reserveWithMAC()
 	h.startContainer("nas", "", firstLeased)
 	if h.server.released > 0 {

@@ -72,7 +72,7 @@ func (i *IPAM) markClient(q *leaseRequest) (clientMark, error) {
 	p.Use(q.id.Sub)
 	expired := p.Expire(i.now())
 	key := p.clientKeyLocked(&q.addressRequest, i.now())
-	p.leases.Use(key)
+	p.leases.MarkActive(key)
 	bound := cmp.Or(p.Named(q.name).Address, q.former)
 	q.failure = p.leases.Silence()
 	return clientMark{key: key, bound: bound, bindsNames: p.Options.Keep != 0, expired: expired}, nil
@@ -86,7 +86,7 @@ func (i *IPAM) setClient(ctx context.Context, q *leaseRequest, key string) dhcpc
 	if q.name != "" && key == p.pinnedKey(q.want) { // Docker has been upgraded since the address was pinned
 		identity.Name = i.clientIdentity(p, client, leases.NameKey(q.name), options.MAC{}).Name
 	}
-	q.record = leases.Record{Version: store.RecordVersion, Key: key, Station: identity}
+	q.record = leases.Record{Version: store.RecordVersion, Key: key, Identity: identity}
 	return client
 }
 
@@ -122,13 +122,13 @@ func (i *IPAM) chooseClient(ctx context.Context, p *pool, r addressRequest, key 
 	})
 	if from := i.pool(space.Pool{Space: c.Space, Prefix: p.Prefix}); from != nil && from != p && !c.Detached {
 		if l, ok := from.savedLeases()[key]; ok {
-			c.Retained = append(c.Retained, l)
+			c.SavedLeases = append(c.SavedLeases, l)
 		}
 		from.leases.ForgetClient(ctx, key)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, l := range c.Retained {
+	for _, l := range c.SavedLeases {
 		p.leases.Inherit(l)
 	}
 	return c
@@ -145,7 +145,7 @@ func (p *pool) usesClient(key string) bool {
 func (p *pool) savedLeases() map[string]leases.Record {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.leases.Retained()
+	return p.leases.Saved()
 }
 
 // clientIdentity returns the DHCP client identity for a lease of a pool, including the options that are sent to the

@@ -38,13 +38,13 @@ func (i *IPAM) useChosenMAC(ctx context.Context, q *leaseRequest) {
 	if !i.mayReuseMAC(q.pool, q.record.Key) {
 		return
 	}
-	own := q.record.Station.MAC
+	own := q.record.Identity.MAC
 	mac := i.chosenMACs.Get(macText(own)).MAC
 	// The server knows an idle lease by its MAC address, also if that is not recorded as chosen, or is from an ended
 	// reservation.
-	if idle, ok := q.pool.savedLeases()[q.record.Key]; ok && bytes.Equal(idle.Station.DUID, q.record.Station.DUID) {
+	if idle, ok := q.pool.savedLeases()[q.record.Key]; ok && bytes.Equal(idle.Identity.DUID, q.record.Identity.DUID) {
 		if reservation := q.pool.reservationOf(q.record.Key); reservation.MAC == [6]byte{} {
-			mac = cmp.Or(mac, idle.Station.MAC)
+			mac = cmp.Or(mac, idle.Identity.MAC)
 		}
 	}
 	if mac == [6]byte{} || mac == own || i.macInUse(q.pool, mac) {
@@ -55,16 +55,16 @@ func (i *IPAM) useChosenMAC(ctx context.Context, q *leaseRequest) {
 		return
 	}
 	q.ownMAC = own
-	q.record.Station.MAC = mac
+	q.record.Identity.MAC = mac
 }
 
 // expectedIdentity returns the identity that a request's client will probably have once its endpoint exists. One that
 // cannot ask with the MAC address of its last container is expected to get that again.
 func (i *IPAM) expectedIdentity(q *leaseRequest, idle leases.Record) dhcp.Identity {
-	client := q.record.Station
+	client := q.record.Identity
 	hasReservedMAC := q.pool.reservationOf(q.record.Key).MAC != options.MAC{}
 	if !hasReservedMAC && !i.mayReuseMAC(q.pool, q.record.Key) {
-		client.MAC = idle.Station.MAC
+		client.MAC = idle.Identity.MAC
 	}
 	return client
 }
@@ -74,7 +74,7 @@ func (i *IPAM) macInUse(p *pool, mac [6]byte) bool {
 	return slices.ContainsFunc(i.poolsBeside(p), func(other *pool) bool {
 		other.mu.Lock()
 		defer other.mu.Unlock()
-		return slices.ContainsFunc(other.leases.All(), func(l *leases.Lease) bool { return l.Station.MAC == mac })
+		return slices.ContainsFunc(other.leases.All(), func(l *leases.Lease) bool { return l.Identity.MAC == mac })
 	})
 }
 
@@ -83,7 +83,7 @@ func (i *IPAM) macInUse(p *pool, mac [6]byte) bool {
 func (i *IPAM) endIdleLeasesOfMAC(ctx context.Context, p *pool, key string, mac [6]byte) {
 	for _, l := range i.idleLeasesBeside(ctx, p, key) {
 		otherClient := l.pool != p || l.Key != key
-		if otherClient && l.Station.MAC == mac && l.Releasable && !i.isFixed(l) {
+		if otherClient && l.Identity.MAC == mac && l.Releasable && !i.isFixed(l) {
 			i.endIdle(ctx, l)
 		}
 	}

@@ -64,7 +64,7 @@ func asPinned(s dhcp.Identity, pin pins.Pin) dhcp.Identity {
 // identifiers since: the server would refuse the address to the pin's client, unless this lease is released.
 func (p *pool) keepsPinned(l *leases.Lease) bool {
 	a := l.Lease.Address.Addr()
-	c, s := p.pins.In(p.Pool)[a].Client, l.Station
+	c, s := p.pins.In(p.Pool)[a].Client, l.Identity
 	return l.Key == p.pinnedKey(a) && s.MAC == c.MAC && s.ByMAC == c.ByMAC && bytes.Equal(s.ClientID, c.ClientID)
 }
 

@@ -56,7 +56,7 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	defer i.endLeaseUpdate(p, a, b)
 	p.leases.StopExtending(l) // no other renewal can start while the address is locked
 	p.mu.Lock()
-	old, lease, unconfirmed := l.Station, l.Lease, l.Unconfirmed()
+	old, lease, unconfirmed := l.Identity, l.Lease, l.Unconfirmed()
 	ownMAC := cmp.Or(l.OwnMAC, old.MAC)
 	fixed := l.Explicit || p.ReservedFor(a) != "" && p.ReservedFor(a) == leases.NameOf(l.Key)
 	standsIn := isStandIn(p.Requester(a), leases.NameOf(l.Key))
@@ -95,7 +95,7 @@ func (i *IPAM) SetDHCPClient(ctx context.Context, lan string, prefix netip.Prefi
 	}
 	p.mu.Lock()
 	before := l.Record
-	l.Station = s
+	l.Identity = s
 	l.Took(lease)
 	after := l.Record
 	// Make the lease due, so that the next renewal carries the new settings. DHCPv6 knows neither MAC addresses nor
@@ -141,7 +141,7 @@ func (i *IPAM) endLeaseUpdate(p *pool, a netip.Addr, b *busy) {
 // MTU and routes come in the same form.
 func (i *IPAM) Lease(lan string, prefix netip.Prefix, a netip.Addr) (dhcp.Lease, bool) {
 	p, l := i.leased(lan, prefix, a)
-	if s := i.StockOf(prefix, a); p == nil && s != nil && tenant.OfScope(lan) == "" {
+	if s := i.PrefetchPool(prefix, a); p == nil && s != nil && tenant.OfScope(lan) == "" {
 		l.MTU = s.Settings().MTU
 		for _, r := range s.Settings().Routes {
 			l.Routes = append(l.Routes, dhcp.Route{To: r.Destination, Via: r.NextHop})
@@ -159,7 +159,7 @@ const updateLeaseTime = 8 * time.Second
 // Nothing else about the client changes. lan is the link of the network's LAN. An address server learns the name in the
 // same way.
 func (i *IPAM) SetContainerName(ctx context.Context, lan string, prefix netip.Prefix, a netip.Addr, name string) error {
-	if s := i.StockOf(prefix, a); s != nil && tenant.OfScope(lan) == "" {
+	if s := i.PrefetchPool(prefix, a); s != nil && tenant.OfScope(lan) == "" {
 		return s.Name(ctx, a, name)
 	}
 	p, _ := i.leased(lan, prefix, a)
@@ -181,7 +181,7 @@ func (i *IPAM) SetContainerName(ctx context.Context, lan string, prefix netip.Pr
 	defer i.endLeaseUpdate(p, a, b)
 	p.leases.StopExtending(l) // a renewal in progress lacks the name, and its reply would postpone the next renewal
 	p.mu.Lock()
-	l.Station.Name, l.Next = hostname, i.now()
+	l.Identity.Name, l.Next = hostname, i.now()
 	p.mu.Unlock()
 	return p.leases.Put(ctx, l)
 }
@@ -190,7 +190,7 @@ func (i *IPAM) SetContainerName(ctx context.Context, lan string, prefix netip.Pr
 // is; p.mu is held. A lease stays if its key is a container name, because its options were already applied. It also
 // stays if it was read from disk, because it is unknown whether its endpoint has hostname=none.
 func (p *pool) lateHostnameLocked(l *leases.Lease, name string) string {
-	if l == nil || l.Loaded || l.Station.Name != "" || leases.NameOf(l.Key) != "" {
+	if l == nil || l.Loaded || l.Identity.Name != "" || leases.NameOf(l.Key) != "" {
 		return ""
 	}
 	return l.EndpointOptions.Over(p.Options.DHCPOptionsFor(name)).Hostname(name)

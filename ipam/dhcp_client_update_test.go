@@ -122,7 +122,7 @@ func TestLateContainerNameBecomesDHCPHostname(t *testing.T) {
 			if c.restart {
 				l.restart()
 			}
-			want := l.only().leases.At(a.Addr()).Station
+			want := l.only().leases.At(a.Addr()).Identity
 			want.Name = c.want
 			for range 2 {
 				l.setName(a, "web")
@@ -130,7 +130,7 @@ func TestLateContainerNameBecomesDHCPHostname(t *testing.T) {
 				l.setName(a, "web")
 				l.run()
 				l.restart()
-				if have := l.only().leases.At(a.Addr()).Station; !reflect.DeepEqual(have, want) || l.server.asked != c.requests {
+				if have := l.only().leases.At(a.Addr()).Identity; !reflect.DeepEqual(have, want) || l.server.asked != c.requests {
 					t.Errorf("%+v after %d requests, want %+v after %d", have, l.server.asked, want, c.requests)
 				}
 			}
@@ -152,7 +152,7 @@ func TestSetContainerNameDoesNotWaitForDHCPServer(t *testing.T) {
 		t.Errorf("the next request is at %s, not at once", at)
 	}
 	l.restart()
-	if name := l.only().leases.At(a.Addr()).Station.Name; name != "web" {
+	if name := l.only().leases.At(a.Addr()).Identity.Name; name != "web" {
 		t.Errorf("the record has the name %q", name)
 	}
 }

@@ -82,11 +82,11 @@ func (i *IPAM) AdoptHostIdentity(ctx context.Context, other HostIdentity) ([]net
 
 // hasClientOf reports whether the client of a lease belongs to this host's present identity. No pool may be locked.
 func (i *IPAM) hasClientOf(l leases.Record) bool {
-	if !slices.Equal(l.Station.DUID, i.dhcp.DUID()) {
+	if !slices.Equal(l.Identity.DUID, i.dhcp.DUID()) {
 		return false
 	}
 	name := leases.NameOf(l.Key)
-	hasLease := func(c dhcpclients.Client) bool { return leases.IAID(c.Origin, l.Key) == l.Station.IAID }
+	hasLease := func(c dhcpclients.Client) bool { return leases.IAID(c.Origin, l.Key) == l.Identity.IAID }
 	return name == "" || slices.ContainsFunc(i.clients.ClientsOf(name), hasLease)
 }
 
@@ -101,7 +101,7 @@ func (i *IPAM) checkSharedIdentity(p *pool, r addressRequest, a netip.Addr, conf
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l := p.leases.At(a)
-	if l == nil || l.Station.MAC != device.MAC {
+	if l == nil || l.Identity.MAC != device.MAC {
 		return nil
 	}
 	name := leases.NameOf(l.Key)

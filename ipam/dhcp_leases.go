@@ -16,7 +16,7 @@ import (
 )
 
 // leaseTables returns the lease tables of all DHCP pools.
-func (i *IPAM) leaseTables() (out []*leases.Book) {
+func (i *IPAM) leaseTables() (out []*leases.Table) {
 	for _, p := range i.poolsWhere(func(k space.Pool) bool { return k.DHCP() != "" }) {
 		out = append(out, p.leases)
 	}
@@ -59,7 +59,7 @@ func shortOfTime(ctx context.Context) bool {
 // recorded on this host's disk.
 type dhcpServer struct{ local }
 
-func (s dhcpServer) savePoolLocked(ctx context.Context, t *poolconfig.Terms, extra store.Batch) error {
+func (s dhcpServer) savePoolLocked(ctx context.Context, t *poolconfig.Config, extra store.Batch) error {
 	if err := s.dhcp.Identify(ctx); err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (i *IPAM) endLease(ctx context.Context, p *pool, a netip.Addr) {
 	}
 	release := p.leases.Release
 	if dhcprules.AtStop(stop) == dhcprules.ReleaseLease {
-		release = p.leases.ReleaseThrowaway
+		release = p.leases.ReleaseGenerated
 	}
 	release(ctx, l, func() bool { return p.keepsLocked(l) })
 }
@@ -179,8 +179,8 @@ func (i *IPAM) LeaseState(lan string, prefix netip.Prefix, a netip.Addr) (s prob
 		return s
 	}
 	s.Leased = true
-	s.InDoubt = l.Unconfirmed() || l.Trouble != ""
-	s.MAC = l.Station.MAC
+	s.InDoubt = l.Unconfirmed() || l.LastError != ""
+	s.MAC = l.Identity.MAC
 	s.Refused = l.Refused()
 	if !s.InDoubt {
 		s.Router = l.Lease.Router

@@ -27,7 +27,7 @@ func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool, expli
 	if err := i.dhcp.Identify(ctx); err != nil {
 		return err
 	}
-	i.stray = map[space.Pool]*leases.Book{}
+	i.stray = map[space.Pool]*leases.Table{}
 	var back []cleanup
 	for text, list := range all {
 		id, err := space.Parse(text)
@@ -71,9 +71,9 @@ func (i *IPAM) loadLeases(ctx context.Context, pools map[space.Pool]*pool, expli
 // loadSavedLease makes a stored lease without a container a saved lease. It returns false if the lease cannot be reused.
 func (i *IPAM) loadSavedLease(p *pool, l *leases.Lease) bool {
 	if _, atShutdown := i.left[p.String()][l.Lease.Address.Addr()]; atShutdown {
-		return p.leases.RetainFromShutdown(l)
+		return p.leases.SaveFromShutdown(l)
 	}
-	return p.leases.Retain(l)
+	return p.leases.Save(l)
 }
 
 // releaseLeasesWithoutPoolLocked releases the leases of a pool that is gone. The caller holds the changes lock.
@@ -96,7 +96,7 @@ func (i *IPAM) adoptClients(p *pool) {
 			i.clients.Adopt(p.Pool, b.Name, b.Address)
 		}
 	}
-	saved := p.leases.Retained()
+	saved := p.leases.Saved()
 	for name, r := range p.Reservations() {
 		_, leased := saved[leases.NameKey(name)]
 		if slotName.MatchString(name) && !leased { // all nodes have a slot's reservation, wherever its tasks have run
@@ -108,7 +108,7 @@ func (i *IPAM) adoptClients(p *pool) {
 	}
 	for _, l := range p.leases.All() {
 		name := leases.NameOf(l.Key)
-		if name != "" && !i.dhcp.Replaced(l.Record) && l.Station.IAID == i.dhcp.Client(p.Space, l.Key, options.MAC{}).IAID {
+		if name != "" && !i.dhcp.Replaced(l.Record) && l.Identity.IAID == i.dhcp.Client(p.Space, l.Key, options.MAC{}).IAID {
 			i.clients.Adopt(p.Pool, name, l.Lease.Address.Addr())
 		}
 	}

@@ -52,7 +52,7 @@ func (i *IPAM) completePendingLocked(ctx context.Context, p *pool, l *leases.Lea
 		return err
 	}
 	p.mu.Lock()
-	l.Station = client
+	l.Identity = client
 	l.Took(got)
 	p.mu.Unlock()
 	p.leases.Granted(got)
@@ -72,7 +72,7 @@ func (i *IPAM) completePendingLocked(ctx context.Context, p *pool, l *leases.Lea
 
 // requestPending sends the request for a pending lease, unless the same client has already failed.
 func (p *pool) requestPending(ctx context.Context, l *leases.Lease, client dhcp.Identity) (dhcp.Lease, error) {
-	if reflect.DeepEqual(client, l.Station) {
+	if reflect.DeepEqual(client, l.Identity) {
 		return dhcp.Lease{}, l.Cause()
 	}
 	got, err := p.leases.AcquirePending(ctx, insisting(client), l.Lease.Address.Addr())

@@ -147,8 +147,8 @@ func TestLeasesAreReacquiredWhenServerReturnsEmpty(t *testing.T) {
 	p := l.only()
 	for n := range 3 {
 		a := l.server.address(n)
-		if holder, _ := l.server.holder(a); (holder == p.leases.At(a).Station.IAID) != (n > 0) || (p.leases.At(a).Trouble == "") != (n > 0) {
-			t.Errorf("%s: %d has it; %q", a, holder, p.leases.At(a).Trouble)
+		if holder, _ := l.server.holder(a); (holder == p.leases.At(a).Identity.IAID) != (n > 0) || (p.leases.At(a).LastError == "") != (n > 0) {
+			t.Errorf("%s: %d has it; %q", a, holder, p.leases.At(a).LastError)
 		}
 	}
 }

@@ -324,7 +324,7 @@ func (l *dhcpHost) confirmStart(a netip.Addr) bool {
 		lease.Next = l.clock
 		l.run()
 	}
-	return lease.Trouble == ""
+	return lease.LastError == ""
 }
 
 // The process crashes at random disk writes, or between a DHCP request and its reply, or loses the reply. Other clients
@@ -426,7 +426,7 @@ func TestLeasesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 					if !p.Taken(a) || ours == nil {
 						r.Fatalf("%s is lost", a)
 					}
-					if !leased || holder != ours.Station.IAID {
+					if !leased || holder != ours.Identity.IAID {
 						r.Fatalf("%s is in use, and the lease is that of %d", a, holder)
 					}
 				}

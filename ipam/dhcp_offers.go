@@ -23,7 +23,7 @@ func (i *IPAM) ask(ctx context.Context, q *leaseRequest, want netip.Addr) (netip
 	defer cancel(nil)
 	liftLimit := q.limitOfferWait(ctx, cancel)
 	defer liftLimit()
-	client := q.record.Station
+	client := q.record.Identity
 	if q.rules.Fixed().IsValid() {
 		// The server may offer another address because a device has answered its ping, and yet grant this one.
 		// If the probe finds the device, the refusal stands, and a later probe names it.
@@ -49,7 +49,7 @@ func (i *IPAM) ask(ctx context.Context, q *leaseRequest, want netip.Addr) (netip
 	answer := answerIn(err)
 	if err == nil {
 		a := got.Address.Addr()
-		i.dhcp.RecordGrant(ctx, a, q.record.Station)
+		i.dhcp.RecordGrant(ctx, a, q.record.Identity)
 		p.leases.ForgetClient(ctx, q.record.Key)
 		i.noteLeased(ctx, p, q.addressRequest, q.record.Key, a, q.rules.Fixed().IsValid())
 		return a, answer, nil
@@ -75,7 +75,7 @@ const startWithoutServerTime = 3 * time.Second
 // user has chosen stays. It returns a function that lifts the limit.
 func (q *leaseRequest) limitOfferWait(ctx context.Context, end context.CancelCauseFunc) (lift func()) {
 	deadline, limited := ctx.Deadline()
-	if !limited || !q.serverOptional || q.record.Station.Patience > 0 {
+	if !limited || !q.serverOptional || q.record.Identity.Patience > 0 {
 		return func() {}
 	}
 	left := time.Until(deadline)
@@ -115,11 +115,11 @@ func (i *IPAM) holdOffer(ctx context.Context, q *leaseRequest, offer dhcp.Lease)
 		case obstacle.released:
 			continue
 		case obstacle.lease != nil:
-			return p.leases.TakenBy(ctx, *obstacle.lease, q.record.Station, offer)
+			return p.leases.TakenBy(ctx, *obstacle.lease, q.record.Identity, offer)
 		case obstacle.taken:
-			return p.leases.Taken(ctx, q.record.Station, offer)
+			return p.leases.Taken(ctx, q.record.Identity, offer)
 		case obstacle.pinned:
-			return i.rejectPinnedOffer(ctx, p, q.record.Station, offer)
+			return i.rejectPinnedOffer(ctx, p, q.record.Identity, offer)
 		}
 		return p.leases.Put(ctx, q.held)
 	}

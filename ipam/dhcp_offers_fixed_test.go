@@ -36,7 +36,7 @@ func TestKeptClientDoesNotInsist(t *testing.T) {
 	l := newDHCPHost(t, nil)
 	l.dhcp.Servers = otherOfferServer{l.server}
 	l.startContainer("web", firstLeased, firstLeased)
-	if l.only().leases.At(netip.MustParseAddr(firstLeased)).Station.Insist != nil {
+	if l.only().leases.At(netip.MustParseAddr(firstLeased)).Identity.Insist != nil {
 		t.Error("the client of the lease insists")
 	}
 }

@@ -26,18 +26,18 @@ func (p poolWithLockHooks) Unlock() {
 }
 
 // beforeOfferLookup calls f once, just before [IPAM.holdOffer] next reads a lease table.
-func beforeOfferLookup(table *leases.Book, f func()) {
+func beforeOfferLookup(table *leases.Table, f func()) {
 	table.Pool = poolWithLockHooks{Pool: table.Pool, beforeLock: onceInHoldOffer(table, f), afterUnlock: func() {}}
 }
 
 // afterOfferLookup calls f once, just after [IPAM.holdOffer] next reads a lease table.
-func afterOfferLookup(table *leases.Book, f func()) {
+func afterOfferLookup(table *leases.Table, f func()) {
 	table.Pool = poolWithLockHooks{Pool: table.Pool, beforeLock: func() {}, afterUnlock: onceInHoldOffer(table, f)}
 }
 
 // onceInHoldOffer returns a hook that removes itself from a lease table and calls f. It skips the lookups that a request
 // makes before [IPAM.holdOffer], however many there are.
-func onceInHoldOffer(table *leases.Book, f func()) func() {
+func onceInHoldOffer(table *leases.Table, f func()) func() {
 	plain := table.Pool
 	return func() {
 		if bytes.Contains(debug.Stack(), []byte(".holdOffer(")) {

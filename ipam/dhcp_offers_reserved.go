@@ -45,7 +45,7 @@ func (i *IPAM) rejectReservedOffer(ctx context.Context, q *leaseRequest, offer d
 	}
 	ctx, cancel := context.WithTimeout(ctx, reclaimTime)
 	defer cancel()
-	_ = i.dhcp.TurnDown(ctx, p.DHCP(), q.record.Station, offer) // after a failure, the server repeats its offer
+	_ = i.dhcp.TurnDown(ctx, p.DHCP(), q.record.Identity, offer) // after a failure, the server repeats its offer
 	i.setAside(ctx, q, a)
 	return fmt.Errorf("%w: %s offers %s, which is reserved for %s; start that container first", dhcp.ErrNoOffer, offer.Server, a, owner)
 }

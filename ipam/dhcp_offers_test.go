@@ -33,7 +33,7 @@ func TestContainersKeepAddressesWhenDHCPServerLosesLeases(t *testing.T) {
 	p := l.only()
 	for _, a := range have {
 		holder, leased := l.server.holder(a)
-		if !leased || holder != p.leases.At(a).Station.IAID || p.leases.At(a).Trouble != "" {
+		if !leased || holder != p.leases.At(a).Identity.IAID || p.leases.At(a).LastError != "" {
 			t.Errorf("%s: %v, of %d", a, leased, holder)
 		}
 	}
@@ -109,18 +109,18 @@ func TestSecondDHCPServerTakesOverLeaseOnlyAfterT2(t *testing.T) {
 	lease.Next = l.clock
 	l.run()
 	l.server.step = working
-	lease.Trouble = "any words" // a refused lease is requested anew, whatever the message says
+	lease.LastError = "any words" // a refused lease is requested anew, whatever the message says
 	l.clock = l.clock.Add(10 * time.Minute)
 	lease.Next = l.clock
 	l.run()
-	if !strings.Contains(lease.Trouble, "10.77.0.1 offers 10.77.0.100, which 10.77.0.2 granted") || lease.Lease.Server != netip.MustParseAddr("10.77.0.2") {
-		t.Errorf("%q, of %s", lease.Trouble, lease.Lease.Server)
+	if !strings.Contains(lease.LastError, "10.77.0.1 offers 10.77.0.100, which 10.77.0.2 granted") || lease.Lease.Server != netip.MustParseAddr("10.77.0.2") {
+		t.Errorf("%q, of %s", lease.LastError, lease.Lease.Server)
 	}
 	l.clock = l.clock.Add(40 * time.Minute)
 	lease.Next = l.clock
 	l.run()
-	if lease.Trouble != "" || lease.Lease.Server != netip.MustParseAddr("10.77.0.1") {
-		t.Errorf("past T2: %q, of %s", lease.Trouble, lease.Lease.Server)
+	if lease.LastError != "" || lease.Lease.Server != netip.MustParseAddr("10.77.0.1") {
+		t.Errorf("past T2: %q, of %s", lease.LastError, lease.Lease.Server)
 	}
 }
 
@@ -149,8 +149,8 @@ func TestLeaseMovesToReplacementDHCPServer(t *testing.T) {
 	}
 	for _, x := range p.leases.All() {
 		a := x.Lease.Address.Addr()
-		if x.Lease.Server == old || x.Trouble != "" {
-			t.Errorf("%s is of %s, %q", a, x.Lease.Server, x.Trouble)
+		if x.Lease.Server == old || x.LastError != "" {
+			t.Errorf("%s is of %s, %q", a, x.Lease.Server, x.LastError)
 		}
 	}
 }
@@ -190,7 +190,7 @@ func TestContainerKeepsAddressThatServerOffersToOthers(t *testing.T) {
 	if !strings.Contains(got, "offers 10.77.0.100, which container a of this host has") || l.server.declined+l.server.released > 0 {
 		t.Errorf("%s, %d declined, %d released", got, l.server.declined, l.server.released)
 	}
-	if holder, leased := l.server.holder(a); !leased || holder != l.only().leases.At(a).Station.IAID || l.only().Len() != 1 || len(l.clientKeys()) != 1 {
+	if holder, leased := l.server.holder(a); !leased || holder != l.only().leases.At(a).Identity.IAID || l.only().Len() != 1 || len(l.clientKeys()) != 1 {
 		t.Errorf("%v, of %d; taken %d", leased, holder, l.only().Len())
 	}
 }
@@ -304,10 +304,10 @@ func TestIPv6LeaseGetsMACOfItsContainer(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := l.pool(space.Pool{Space: strings.TrimSuffix(id, ","+subnet.String()), Prefix: subnet})
-	record := leases.Record{Key: "1", Station: dhcp.Identity{MAC: [6]byte{2, 1}}, Lease: dhcp.Lease{Address: netip.PrefixFrom(a, 64)}}
+	record := leases.Record{Key: "1", Identity: dhcp.Identity{MAC: [6]byte{2, 1}}, Lease: dhcp.Lease{Address: netip.PrefixFrom(a, 64)}}
 	p.leases.Add(&leases.Lease{Record: record})
 	l.Assigned("lan0", subnet, a, "ep", [6]byte{2, 2})
-	if s := p.leases.At(a).Station; s.MAC != [6]byte{2, 2} {
+	if s := p.leases.At(a).Identity; s.MAC != [6]byte{2, 2} {
 		t.Errorf("%x", s.MAC)
 	}
 }

@@ -33,7 +33,7 @@ func (i *IPAM) useIdle(ctx context.Context, q *leaseRequest, a netip.Addr) (neti
 	if idle.Key != q.record.Key { // the lease of another client without a name
 		i.setClient(ctx, q, idle.Key)
 	}
-	if q.want.IsValid() && idle.Station.MAC != q.record.Station.MAC && errors.Is(q.failure, dhcp.ErrSilent) {
+	if q.want.IsValid() && idle.Identity.MAC != q.record.Identity.MAC && errors.Is(q.failure, dhcp.ErrSilent) {
 		q.failure = fmt.Errorf("%w; %w", q.failure, errMaybeIgnored)
 	}
 	if err := i.startWithoutServer(ctx, q, a); err != nil {
@@ -126,7 +126,7 @@ func (i *IPAM) startWithoutServer(ctx context.Context, q *leaseRequest, a netip.
 func (i *IPAM) recordWithoutServer(ctx context.Context, q *leaseRequest) error {
 	p := q.pool
 	p.mu.Lock()
-	q.held.Station = q.record.Station
+	q.held.Identity = q.record.Identity
 	p.mu.Unlock()
 	err := p.leases.Put(ctx, q.held)
 	if err == nil {

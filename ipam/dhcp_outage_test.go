@@ -125,13 +125,13 @@ func TestLeaseIsReusedAfterPowerCut(t *testing.T) {
 			}
 			l.after(10 * time.Second)
 			l.run()
-			if s := l.only().leases.Status(); s.Leases[0].Trouble == "" || s.Counts.Granted > 0 {
+			if s := l.only().leases.Status(); s.Leases[0].LastError == "" || s.Counts.Granted > 0 {
 				t.Errorf("without a server: %+v", s)
 			}
 			o.err = nil
 			l.after(10 * time.Second)
 			l.run()
-			if s := l.only().leases.Status(); s.Counts.Extended != 2 || s.Leases[0].Trouble != "" || s.Leases[1].Trouble != "" {
+			if s := l.only().leases.Status(); s.Counts.Extended != 2 || s.Leases[0].LastError != "" || s.Leases[1].LastError != "" {
 				t.Errorf("10 s after the server is back: %+v", s)
 			}
 		})
@@ -279,7 +279,7 @@ func TestReusedLeaseTakesEndpointOptions(t *testing.T) {
 	l.startContainer("a", "", firstLeased)
 	a, mac := netip.MustParseAddr(firstLeased), options.MAC{2, 0, 0, 0, 0, 9}
 	err := l.SetDHCPClient(t.Context(), "lan0", netip.MustParsePrefix(leasedSubnet), a, mac, nil)
-	if got := l.only().leases.At(a).Station.MAC; err != nil || got != mac {
+	if got := l.only().leases.At(a).Identity.MAC; err != nil || got != mac {
 		t.Errorf("MAC address %x, %v", got, err)
 	}
 }
@@ -343,7 +343,7 @@ func TestReservedAddressStartsWithoutServerOrLease(t *testing.T) {
 		o.err = nil
 		l.after(10 * time.Second)
 		l.run()
-		if s := l.only().leases.Status(); s.Leases[0].Trouble != "" || len(l.server.leases) != 1 {
+		if s := l.only().leases.Status(); s.Leases[0].LastError != "" || len(l.server.leases) != 1 {
 			t.Errorf("with a server, which has %v: %+v", l.server.leases, s)
 		}
 	}

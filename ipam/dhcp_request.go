@@ -109,7 +109,7 @@ func (i *IPAM) endLeaseRequest(ctx context.Context, q *leaseRequest) {
 	if q.held != nil {
 		q.held.Asking = false
 	}
-	q.pool.leases.Unuse(q.rules.Client)
+	q.pool.leases.MarkInactive(q.rules.Client)
 }
 
 // answerIn returns what the error of a request says about the server, or NotAsked if it says nothing.

@@ -144,7 +144,7 @@ func (i *IPAM) poolForStatic(ctx context.Context, o Order, addresses netipx.IPRa
 func (i *IPAM) leasedWithin(p *pool, addresses netipx.IPRange) (leased netip.Addr) {
 	for _, other := range i.poolsBeside(p) {
 		other.mu.Lock()
-		records := slices.Collect(maps.Values(other.leases.Retained()))
+		records := slices.Collect(maps.Values(other.leases.Saved()))
 		for _, l := range other.leases.All() {
 			records = append(records, l.Record)
 		}

@@ -20,7 +20,7 @@ import (
 // assigns and records addresses as in a pool of its own.
 type dividedSpace struct{ local }
 
-func (d dividedSpace) savePoolLocked(ctx context.Context, t *poolconfig.Terms, extra store.Batch) error {
+func (d dividedSpace) savePoolLocked(ctx context.Context, t *poolconfig.Config, extra store.Batch) error {
 	if d.pool(t.Pool).open() {
 		return d.local.savePoolLocked(ctx, t, extra)
 	}
@@ -44,7 +44,7 @@ func (d dividedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (
 	provisional, err := d.compareBlocks(ctx, p, r)
 	r.blocks = p.blocks
 	r.preferred = p.blocks.Preferred()
-	if bound := p.blocks.KeptElsewhere(); len(bound) > 0 && r.kind != allocator.Gateway {
+	if bound := p.blocks.SavedElsewhere(); len(bound) > 0 && r.kind != allocator.Gateway {
 		maps.Copy(bound, r.boundToOthers)
 		r.boundToOthers = bound
 	}
@@ -130,7 +130,7 @@ func (p *pool) keepsForGeneratedName(r addressRequest) bool {
 	search := r.search()
 	within := netipx.IPRangeFrom(search.First, search.Last)
 	for _, b := range p.Bindings() {
-		if p.KeptForThrowaway(b.Address) && within.Contains(b.Address) && !search.Skip(b.Address) {
+		if p.BoundToGeneratedName(b.Address) && within.Contains(b.Address) && !search.Skip(b.Address) {
 			return true
 		}
 	}

@@ -27,9 +27,9 @@ const sharedTime = 7 * time.Second
 // sharedSpace is the authority for pools that the hosts of a cluster share.
 type sharedSpace struct{ *IPAM }
 
-func (c sharedSpace) savePoolLocked(ctx context.Context, t *poolconfig.Terms, _ store.Batch) error {
+func (c sharedSpace) savePoolLocked(ctx context.Context, t *poolconfig.Config, _ store.Batch) error {
 	id := t.IDs()[0]
-	want := etcdclaims.Terms{SubPool: id.Sub, Range: id.Range, Options: t.Options.Raw, Reserved: options.Texts(t.Added)}
+	want := etcdclaims.PoolConfig{SubPool: id.Sub, Range: id.Range, Options: t.Options.Raw, Reserved: options.Texts(t.Added)}
 	return c.shared.Join(ctx, t.Pool, want, func(agreed *etcdclaims.TablePool) error { return t.Set(agreed.Options, agreed.Reserved) })
 }
 
@@ -55,7 +55,7 @@ func (c sharedSpace) put(ctx context.Context, p *pool, a netip.Addr, r addressRe
 	g := etcdclaims.Grant{As: r.kind}
 	p.mu.Lock()
 	if b := p.At(a); b.Name == r.name && !b.Released.IsZero() {
-		g.Kept = b.Rev
+		g.BindingRevision = b.Rev
 	}
 	if p.Binds(r.name, a) {
 		g.Name = r.name

@@ -352,7 +352,7 @@ func TestSharedConcurrentRequestsGetDistinctAddresses(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Explicitly requested addresses leave a record after their release; do not count those.
-	list = slices.DeleteFunc(list, func(r store.Record) bool { return etcdclaims.Decode(r).Kind == allocator.Kept })
+	list = slices.DeleteFunc(list, func(r store.Record) bool { return etcdclaims.Decode(r).Kind == allocator.Bound })
 	if n := len(list); n != len(owner)+2 { // the two extra records are the pool table and the gateway
 		t.Errorf("%d records in etcd for %d addresses", n, len(owner))
 	}
@@ -1111,13 +1111,13 @@ func TestSharedSpaceMatchesModelUnderCrashes(t *testing.T) {
 			},
 			"restart": func(r *rapid.T) { all[host.Draw(r, "host")].restart() },
 			"": func(r *rapid.T) {
-				held, err := etcdclaims.NewHost("", "", shakes[0], nil).Held(t.Context(), id.Pool)
+				held, err := etcdclaims.NewClient("", "", shakes[0], nil).Held(t.Context(), id.Pool)
 				if err != nil {
 					r.Fatal(err)
 				}
 				used := 0
 				for _, h := range held {
-					if h.Kind != allocator.Kept {
+					if h.Kind != allocator.Bound {
 						used++
 					}
 				}

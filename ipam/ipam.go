@@ -50,9 +50,9 @@ type Config struct {
 	// Parents returns the LAN interfaces of weft's networks that have exactly this subnet, and "" for a network that is
 	// on no LAN. If Parents is nil, the interfaces are unknown.
 	Parents func(netip.Prefix) []string
-	// Led means that the leader of a swarm assigns the addresses of its networks (SCOPE=global). Otherwise, each node
+	// LeaderAssigns means that the leader of a swarm assigns the addresses of its networks (SCOPE=global). Otherwise, each node
 	// does.
-	Led bool
+	LeaderAssigns bool
 	// CheckFree probes the LAN of the network with this subnet, and returns an error that names the user of the
 	// address, if any. If CheckFree is nil, the check is skipped.
 	CheckFree func(ctx context.Context, pool netip.Prefix, a netip.Addr) error
@@ -129,23 +129,23 @@ type Config struct {
 type IPAM struct {
 	sharedMACs sync.Map // the MAC addresses that checkSharedIdentity has found on another host
 
-	store       records.Disk
-	host        func(context.Context) ([]netip.Prefix, error)
-	addressed   func(context.Context, string) ([]netip.Prefix, error)
-	linkToLAN   func(context.Context, string, netip.Addr) string
-	led         bool
-	probe       func(context.Context, string, netip.Addr) (string, bool, error)
-	log         logrus.FieldLogger
-	shared      *etcdclaims.Host
-	known       atomic.Bool   // whether this host's pools in shared spaces have been read
-	feed        feed          // the source of the cluster store's changes; nil without a cluster
-	auxWaitTime time.Duration // a copy of the constant auxWaitTime, which tests shorten
-	sharedTime  time.Duration // a copy of the constant sharedTime, which tests with a real etcd lengthen
-	divided     *divided.Host
-	divides     bool // this host has peers, so shared spaces are divided
-	dhcp        *leases.Host
-	stocks      *prefetch.Host
-	now         func() time.Time
+	store         records.Disk
+	host          func(context.Context) ([]netip.Prefix, error)
+	addressed     func(context.Context, string) ([]netip.Prefix, error)
+	linkToLAN     func(context.Context, string, netip.Addr) string
+	leaderAssigns bool
+	probe         func(context.Context, string, netip.Addr) (string, bool, error)
+	log           logrus.FieldLogger
+	shared        *etcdclaims.Client
+	known         atomic.Bool   // whether this host's pools in shared spaces have been read
+	feed          feed          // the source of the cluster store's changes; nil without a cluster
+	auxWaitTime   time.Duration // a copy of the constant auxWaitTime, which tests shorten
+	sharedTime    time.Duration // a copy of the constant sharedTime, which tests with a real etcd lengthen
+	divided       *divided.Manager
+	divides       bool // this host has peers, so shared spaces are divided
+	dhcp          *leases.Manager
+	prefetch      *prefetch.Client
+	now           func() time.Time
 	// started is when this process read the pools. left has the addresses that were released at the last shutdown.
 	started time.Time
 	left    map[string]map[netip.Addr]string
@@ -191,8 +191,8 @@ type IPAM struct {
 	// changes has one lock for each backend, which serializes creating and dropping pools there. That of atServer also
 	// guards the two fields below.
 	changes [places]chan struct{}
-	stray   map[space.Pool]*leases.Book // leases of deleted pools, to be released
-	latest  space.Pool                  // the DHCP pool created last
+	stray   map[space.Pool]*leases.Table // leases of deleted pools, to be released
+	latest  space.Pool                   // the DHCP pool created last
 
 	mu     sync.RWMutex // guards the fields below
 	pools  map[space.Pool]*pool
@@ -208,7 +208,7 @@ func New(c Config) (*IPAM, error) {
 		return nil, errors.New("ipam: store, host and log are required, and with a cluster the host's ID")
 	}
 	i := &IPAM{
-		store: records.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, led: c.Led,
+		store: records.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, leaderAssigns: c.LeaderAssigns,
 		probe: c.Probe, log: c.Log, now: clock.Now, preferRareSubnets: c.PreferRareSubnets,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
 		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, savedBindings: savedbindings.New(c.Store),
@@ -223,9 +223,9 @@ func New(c Config) (*IPAM, error) {
 	}
 	i.divided = divided.New(divided.Config{
 		ID: c.HostID, Name: c.HostName, Peers: c.Peers, Store: c.Store, Boot: c.Boot, Log: c.Log, OwnershipChanged: c.OwnershipChanged,
-		Has:       func(k space.Pool) bool { return i.pool(k).open() },
-		Kept:      i.savedAddresses,
-		Auxiliary: func(k space.Pool, a netip.Addr) bool { return i.networksOf(k.Tenant()).Auxiliary(k.Prefix)[a] },
+		Has:           func(k space.Pool) bool { return i.pool(k).open() },
+		SavedBindings: i.savedAddresses,
+		Auxiliary:     func(k space.Pool, a netip.Addr) bool { return i.networksOf(k.Tenant()).Auxiliary(k.Prefix)[a] },
 		Overlap: func(k space.Pool) (subnet netip.Prefix, ok bool) {
 			if list := i.overlaps(k); len(list) > 0 {
 				return list[0].Prefix, true
@@ -242,13 +242,13 @@ func New(c Config) (*IPAM, error) {
 	i.chosenMACs = recordtable.New[chosenMAC](c.Store, chosenMACKeys, i.clock)
 	i.rebooted = c.Rebooted
 	i.dhcp.Rebooted = c.Rebooted
-	i.stocks = &prefetch.Host{
-		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: prefetch.CallTime, TendTime: prefetch.TendTime, HandoverTime: prefetch.HandoverTime,
+	i.prefetch = &prefetch.Client{
+		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: prefetch.CallTime, SyncInterval: prefetch.SyncInterval, HandoverTime: prefetch.HandoverTime,
 		Disk: c.Store, Label: c.Label, Now: i.clock, Log: c.Log, Wake: make(chan struct{}, 1),
 	}
 	i.auxWaitTime = auxWaitTime
 	i.sharedTime = sharedTime
-	i.shared = etcdclaims.NewHost(c.HostID, c.HostName, c.Shared, c.Store)
+	i.shared = etcdclaims.NewClient(c.HostID, c.HostName, c.Shared, c.Store)
 	for n := range i.cleanups {
 		i.cleanups[n].wake, i.changes[n] = make(chan struct{}, 1), make(chan struct{}, 1)
 	}
@@ -303,7 +303,7 @@ func (i *IPAM) Loops() map[string]func(context.Context) error {
 		"freeing addresses":                     i.clean(atDisk),
 		"freeing addresses of the cluster":      i.clean(atCluster),
 		"releasing leases":                      i.clean(atServer),
-		"updating address servers":              i.stocks.Run,
+		"updating address servers":              i.prefetch.Run,
 		"extending leases":                      i.extend,
 		"freeing addresses without a user":      periodic(awaitEvery, i.releaseOverdue),
 		"writing the history of addresses":      i.writeHistory,

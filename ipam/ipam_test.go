@@ -84,10 +84,10 @@ func (h *testHost) start() {
 	h.log = hook
 	c := Config{
 		Store: h.wrap(h.bolt), Log: log, Pools: h.pools, Shared: h.shared, HostID: "id-" + h.name, HostName: h.name, History: cmp.Or(h.keep, month),
-		Host:    func(context.Context) ([]netip.Prefix, error) { return h.host, nil },
-		Led:     h.led,
-		Holders: func(p netip.Prefix) []string { return h.held[p] },
-		Used:    func(netip.Prefix) (func(netip.Addr) string, bool) { return nil, false },
+		Host:          func(context.Context) ([]netip.Prefix, error) { return h.host, nil },
+		LeaderAssigns: h.led,
+		Holders:       func(p netip.Prefix) []string { return h.held[p] },
+		Used:          func(netip.Prefix) (func(netip.Addr) string, bool) { return nil, false },
 	}
 	if h.more != nil {
 		h.more(&c)
@@ -102,9 +102,9 @@ func (h *testHost) start() {
 	h.divided.Hello = cmp.Or(h.hello, h.divided.Hello)
 	h.divided.MinHosts = h.minHosts
 	h.sharedTime = cmp.Or(h.limit, h.sharedTime)
-	h.stocks.CallTime = waittest.Timeout // tests of a hanging server shorten this timeout
-	h.stocks.HandoverTime = 0            // the loops of other hosts do not run
-	h.auxWaitTime = h.hello              // most tests have no networks, so every requested address might be an auxiliary one
+	h.prefetch.CallTime = waittest.Timeout // tests of a hanging server shorten this timeout
+	h.prefetch.HandoverTime = 0            // the loops of other hosts do not run
+	h.auxWaitTime = h.hello                // most tests have no networks, so every requested address might be an auxiliary one
 	if err := h.Load(h.tb.Context()); err != nil {
 		h.tb.Fatal(err)
 	}

@@ -165,7 +165,7 @@ func (i *IPAM) applySavedBindings(ctx context.Context, p *pool, r *addressReques
 	a := slices.MaxFunc(own, func(x, y savedbindings.Entry) int { return x.Released.Compare(y.Released) }).Address
 	current, _, _ := p.AddressFor(p.bindingNameLocked(*r))
 	_, remote := r.remoteHolder(a)
-	free := p.Available(a) || p.KeptForThrowaway(a)
+	free := p.Available(a) || p.BoundToGeneratedName(a)
 	if !current.IsValid() && !remote && free && !p.isStaticLocked(a) && !r.isPinned(a) {
 		r.former = a
 	}
@@ -204,9 +204,9 @@ func (i *IPAM) savedAddresses(k space.Pool) (list []netip.Addr) {
 }
 
 // savedBindingsStatus lists the saved bindings: the addresses that container names had in removed networks.
-func (i *IPAM) savedBindingsStatus() (list []poolstatus.KeptName) {
+func (i *IPAM) savedBindingsStatus() (list []poolstatus.SavedBinding) {
 	for _, e := range i.savedBindings.List(i.now()) {
-		list = append(list, poolstatus.KeptName{Name: e.Name, Address: e.Address, Pool: e.Pool.Prefix.String(), Space: e.Pool.SpaceName(), Expires: e.Expires})
+		list = append(list, poolstatus.SavedBinding{Name: e.Name, Address: e.Address, Pool: e.Pool.Prefix.String(), Space: e.Pool.SpaceName(), Expires: e.Expires})
 	}
 	return list
 }

@@ -213,7 +213,7 @@ func TestNameKeepsAddressWhenNetworkIsRecreated(t *testing.T) {
 					must(t, err)
 					h.clock = h.clock.Add(d)
 				case "saved":
-					for _, n := range h.Status(t.Context()).KeptNames {
+					for _, n := range h.Status(t.Context()).SavedBindings {
 						got = strings.TrimSpace(got + " " + n.Name)
 					}
 				case "pool":

@@ -23,20 +23,20 @@ import (
 // pool is one subnet of one space.
 type pool struct {
 	// These fields are set before the pool is in use. The first three have their own locks.
-	blocks *divided.Ledger // the address blocks of the hosts; nil outside divided spaces
-	stock  *prefetch.Stock // the prefetched addresses; nil without an address server
-	pins   *pins.Table     // the pinned addresses of all pools
+	blocks     *divided.Ledger // the address blocks of the hosts; nil outside divided spaces
+	prefetched *prefetch.Pool  // the prefetched addresses; nil without an address server
+	pins       *pins.Table     // the pinned addresses of all pools
 	// routed means that the subnet was chosen although a route of the host covers it.
 	routed bool
 
 	// mu guards the fields below. Only Terms.Pool and the pointers claims and leases, which never change, may be read
 	// without it.
 	mu sync.Mutex
-	poolconfig.Terms
-	*allocator.Book
-	claims *etcdclaims.Book // the cache of all hosts' address claims; nil outside shared spaces
-	leases *leases.Book     // the lease table; nil without a DHCP server
-	unsure bool             // writing the pool's record failed, so the disk may differ from memory
+	poolconfig.Config
+	*allocator.Allocator
+	claims *etcdclaims.Cache // the cache of all hosts' address claims; nil outside shared spaces
+	leases *leases.Table     // the lease table; nil without a DHCP server
+	unsure bool              // writing the pool's record failed, so the disk may differ from memory
 	// parents has the LAN interfaces of the pool's networks, as of the last request for an address; see
 	// [Config.Parents].
 	parents []string
@@ -65,23 +65,23 @@ type pool struct {
 }
 
 // newPool returns a pool without addresses.
-func (i *IPAM) newPool(t poolconfig.Terms) *pool {
+func (i *IPAM) newPool(t poolconfig.Config) *pool {
 	p := &pool{
-		Book: allocator.New(order(t.Pool), i.started), Terms: t, busy: map[netip.Addr]*busy{}, parents: i.parentsOf(t.Pool), pins: i.pins,
+		Allocator: allocator.New(order(t.Pool), i.started), Config: t, busy: map[netip.Addr]*busy{}, parents: i.parentsOf(t.Pool), pins: i.pins,
 	}
 	p.changes = map[netip.Addr]poolstatus.AddressChange{}
-	p.Throwaway = generatedname.Match
+	p.IsGenerated = generatedname.Match
 	p.grant.at = i.started
 	p.Rule(p.Rules())
 	if p.Shared() {
-		p.claims = i.shared.Book(owner{p, i}, p.Book, &p.Terms, i.clock)
+		p.claims = i.shared.Book(owner{p, i}, p.Allocator, &p.Config, i.clock)
 	}
 	if p.Divided() {
 		p.blocks = i.divided.Ledger(p.Pool)
-		p.blocks.Serve(owner{p, i}, p.Book, &p.Terms)
+		p.blocks.Serve(owner{p, i}, p.Allocator, &p.Config)
 	}
 	if p.Options.Server.URL != "" {
-		p.stock = i.stocks.Serve(p.Pool, owner{p, i})
+		p.prefetched = i.prefetch.Serve(p.Pool, owner{p, i})
 	}
 	if link := p.DHCP(); link != "" {
 		p.leases = i.dhcp.Book(owner{p, i}, link, p.String(), p.Prefix, p.Options.FallbackIn(p.Prefix))
@@ -152,7 +152,7 @@ func (p owner) Unused() func(netip.Addr) bool {
 // writePoolLocked writes a draft of the pool's configuration and then applies it. The network with the range fresh
 // takes the draft's state; the other networks keep their current state. The same write deletes gateways that no network
 // uses any more. The caller holds the changes lock.
-func (i *IPAM) writePoolLocked(ctx context.Context, p *pool, draft *poolconfig.Terms, fresh netip.Prefix) error {
+func (i *IPAM) writePoolLocked(ctx context.Context, p *pool, draft *poolconfig.Config, fresh netip.Prefix) error {
 	var extra, past store.Batch
 	var spare []netip.Addr
 	if p.Local() {

@@ -23,7 +23,7 @@ func (i *IPAM) poolsOfNetwork(lan string, subnets []netip.Prefix) (list []*pool)
 // CheckHandover returns an error if the pools of a network might not return with its successor.
 func (i *IPAM) CheckHandover(lan string, subnets []netip.Prefix) error {
 	for _, p := range i.poolsOfNetwork(lan, subnets) {
-		if p.stock != nil {
+		if p.prefetched != nil {
 			return errors.New("its addresses would go back to the address server; remove it, and create it again")
 		}
 		if p.blocks != nil && p.blocks.AwaitsConfirmation() {

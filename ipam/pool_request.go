@@ -60,7 +60,7 @@ func (i *IPAM) requestPool(ctx context.Context, r options.Request) (space.ID, er
 func (i *IPAM) addPoolLocked(ctx context.Context, id space.ID, o options.Pool) error {
 	p := i.newPool(poolconfig.New(id, o))
 	p.grant = poolGrant{} // takeTurn sets it
-	err := i.authority(id.Pool).savePoolLocked(ctx, &p.Terms, store.Batch{})
+	err := i.authority(id.Pool).savePoolLocked(ctx, &p.Config, store.Batch{})
 	switch {
 	case errors.Is(err, store.ErrUncertain):
 		// The engine treats the error as a refusal and will not release the pool.
@@ -124,7 +124,7 @@ func (i *IPAM) requestExistingPoolLocked(ctx context.Context, p *pool, r options
 
 // poolDraft is what a request would make of an existing pool.
 type poolDraft struct {
-	terms    poolconfig.Terms
+	terms    poolconfig.Config
 	repeated bool // the engine has sent the request before
 	joins    bool // the network shares the pool with others
 	stored   bool // the pool's record needs no change

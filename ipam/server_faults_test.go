@@ -150,7 +150,7 @@ func TestServerGetsDeferredBindWhileOtherCallsFail(t *testing.T) {
 	for _, call := range []string{ipamapi.List, ipamapi.Take} {
 		s := newTestServer(t)
 		h, late := s.lab("a", "server.spare=1"), ""
-		h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, _ string, l map[string]string) error {
+		h.prefetch.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, _ string, l map[string]string) error {
 			late = l["iface-id"]
 			return nil
 		}
@@ -160,7 +160,7 @@ func TestServerGetsDeferredBindWhileOtherCallsFail(t *testing.T) {
 		h.bind("10.88.0.2", "e1", nil)
 		s.set("fails "+call, nil)
 		h.after(0)
-		if late != "10.88.0.2-" || h.state().Trouble == "" {
+		if late != "10.88.0.2-" || h.state().Warning == "" {
 			t.Errorf("%s fails: label %q, %+v", call, late, h.state())
 		}
 	}

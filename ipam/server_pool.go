@@ -28,7 +28,7 @@ func errServerRecordLost(subnet netip.Prefix) error {
 	return fmt.Errorf("pool %s: the record of its address server is lost; run `weft network restore`", subnet)
 }
 
-func (s addressServer) savePoolLocked(ctx context.Context, t *poolconfig.Terms, extra store.Batch) error {
+func (s addressServer) savePoolLocked(ctx context.Context, t *poolconfig.Config, extra store.Batch) error {
 	if t.Options.Server.URL == "" {
 		return errServerRecordLost(t.Prefix)
 	}
@@ -36,10 +36,10 @@ func (s addressServer) savePoolLocked(ctx context.Context, t *poolconfig.Terms, 
 }
 
 func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) (a netip.Addr, reserved bool, err error) {
-	if p.stock == nil {
+	if p.prefetched == nil {
 		return a, false, errServerRecordLost(p.Prefix)
 	}
-	gateway := p.stock.Settings().Gateway
+	gateway := p.prefetched.Settings().Gateway
 	if r.kind == allocator.Gateway && gateway.IsValid() {
 		r.want = cmp.Or(r.want, gateway)
 		if r.want != gateway {
@@ -48,14 +48,14 @@ func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) 
 	} else if r.want.IsValid() && r.want == gateway {
 		return a, false, fmt.Errorf("address %s is the gateway of pool %s; choose another", gateway, p.Prefix)
 	}
-	defer p.stock.Changed()
+	defer p.prefetched.Changed()
 	callCtx, cancel := withResponseMargin(ctx) // leave time to record an address that was bound to a name
 	defer cancel()
 	var refused error
-	r.blocks = p.stock
+	r.blocks = p.prefetched
 	r.static = p.isStaticLocked
 	r.relist = func(context.Context, *pool) error {
-		refused = p.stock.Get(callCtx, netip.Addr{}, r.skippedGrants(p.stock)...)
+		refused = p.prefetched.Get(callCtx, netip.Addr{}, r.skippedGrants(p.prefetched)...)
 		if refused != nil {
 			return nil //nolint:nilerr // only now may the request get an address that is bound to a name
 		}
@@ -68,9 +68,9 @@ func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) 
 				return a, false, errLostRace // the address was bound to the name until just now
 			}
 			if r.kind == allocator.Named { // a name's former address is not worth waiting for
-				err = p.stock.Get(callCtx, other.Addr)
+				err = p.prefetched.Get(callCtx, other.Addr)
 			} else {
-				err = p.stock.GetStatic(callCtx, other.Addr)
+				err = p.prefetched.GetStatic(callCtx, other.Addr)
 			}
 			if err != nil {
 				return a, false, fmt.Errorf("address %s of pool %s: %w", other.Addr, p.Prefix, err)
@@ -86,7 +86,7 @@ func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) 
 }
 
 // skippedGrants returns the prefetched addresses that are not to be chosen for the request, even if they are free.
-func (r addressRequest) skippedGrants(s *prefetch.Stock) (skipped []netip.Addr) {
+func (r addressRequest) skippedGrants(s *prefetch.Pool) (skipped []netip.Addr) {
 	for _, a := range s.Granted() {
 		if r.boundToOthers[a] || r.isPinned(a) || s.Owns(a) && r.isRemote(a) {
 			skipped = append(skipped, a)
@@ -98,13 +98,13 @@ func (r addressRequest) skippedGrants(s *prefetch.Stock) (skipped []netip.Addr) 
 // release frees an address or pool locally and notifies the server in the background, because the engine never repeats
 // a release.
 func (s addressServer) release(ctx context.Context, p *pool, a netip.Addr, extra store.Batch) error {
-	if p.stock != nil && a.IsValid() {
-		p.stock.Freeing(a)
-		defer p.stock.Changed()
+	if p.prefetched != nil && a.IsValid() {
+		p.prefetched.Freeing(a)
+		defer p.prefetched.Changed()
 	}
 	err := s.local.release(ctx, p, a, extra)
-	if err == nil && p.stock != nil && !a.IsValid() {
-		p.stock.Leave()
+	if err == nil && p.prefetched != nil && !a.IsValid() {
+		p.prefetched.Leave()
 	}
 	return err
 }
@@ -132,21 +132,21 @@ func (i *IPAM) requestServerPool(ctx context.Context, r options.Request) (id spa
 	default: // a named network gets no default prefix length, so that a misspelled name creates no network
 		q.PrefixLength = cmp.Or(r.Bits, o.Prefix)
 	}
-	s, err := i.stocks.Join(ctx, o.URL, q)
+	s, err := i.prefetch.Join(ctx, o.URL, q)
 	if err != nil {
 		return id, router, err
 	}
 	r.Pool = s.Key()
 	for _, p := range i.Tenant("").poolsWithSubnet(r.Prefix) {
 		// Pools and server networks map one to one: a second pool would treat the first pool's addresses as orphans.
-		if samePool := p.Pool == r.Pool; p.open() && samePool != s.Same(p.stock) {
+		if samePool := p.Pool == r.Pool; p.open() && samePool != s.Same(p.prefetched) {
 			err = i.inUse(r.Prefix, p)
 		}
 	}
 	if err == nil {
 		id, err = i.requestPool(ctx, r)
 	}
-	if p := i.pool(r.Pool); p == nil || p.stock != s {
+	if p := i.pool(r.Pool); p == nil || p.prefetched != s {
 		s.Abandon(ctx)
 	}
 	s.Changed()
@@ -155,23 +155,23 @@ func (i *IPAM) requestServerPool(ctx context.Context, r options.Request) (id spa
 
 // Contents returns the pool's allocator, and how many spare addresses to prefetch: by default 8, but no more than an
 // eighth of the subnet, which other hosts need too. p.mu is held.
-func (p owner) Contents() (*allocator.Book, int) {
+func (p owner) Contents() (*allocator.Allocator, int) {
 	if n := p.Options.Server.Spare; n != nil {
-		return p.Book, *n
+		return p.Allocator, *n
 	}
-	return p.Book, 1 << min(p.Prefix.Addr().BitLen()-p.Prefix.Bits(), 6) / 8
+	return p.Allocator, 1 << min(p.Prefix.Addr().BitLen()-p.Prefix.Bits(), 6) / 8
 }
 
-// StockOf returns the addresses prefetched from the address server of a subnet, or nil. See [prefetch.Host.Find].
-func (i *IPAM) StockOf(subnet netip.Prefix, a netip.Addr) *prefetch.Stock {
-	return i.stocks.Find(subnet, a)
+// PrefetchPool returns the addresses prefetched from the address server of a subnet, or nil. See [prefetch.Host.Find].
+func (i *IPAM) PrefetchPool(subnet netip.Prefix, a netip.Addr) *prefetch.Pool {
+	return i.prefetch.Find(subnet, a)
 }
 
 // Bind tells the subnet's address server, if there is one, which endpoint uses an address. See [prefetch.Stock.Bind].
 func (i *IPAM) Bind(ctx context.Context, q ipamapi.Request, chosenMAC bool) (labels map[string]string, err error) {
 	ctx, cancel := withResponseMargin(ctx)
 	defer cancel()
-	if s := i.StockOf(q.Subnet, q.Address); s != nil {
+	if s := i.PrefetchPool(q.Subnet, q.Address); s != nil {
 		use := prefetch.Use{Endpoint: q.Endpoint, Name: q.Name, MAC: q.MAC, Options: q.Options, OVSBridge: q.OVSBridge}
 		labels, err = s.Bind(ctx, q.Address, use, chosenMAC)
 	}
@@ -180,7 +180,7 @@ func (i *IPAM) Bind(ctx context.Context, q ipamapi.Request, chosenMAC bool) (lab
 
 // ServerGateway returns the gateway that the address server of a subnet names, or the zero Addr.
 func (i *IPAM) ServerGateway(subnet netip.Prefix) netip.Addr {
-	if s := i.StockOf(subnet, netip.Addr{}); s != nil {
+	if s := i.PrefetchPool(subnet, netip.Addr{}); s != nil {
 		return s.Settings().Gateway
 	}
 	return netip.Addr{}
@@ -204,10 +204,10 @@ func engineGateway(subnet netip.Prefix, gateway netip.Addr) netip.Addr {
 // anycastGateway reports whether a request is for an address server's gateway that the engine knows as the Subnet-Router
 // anycast address. No container can get that address, so it needs no record. p may be nil.
 func (p *pool) anycastGateway(r addressRequest) bool {
-	if r.kind != allocator.Gateway || p == nil || p.stock == nil {
+	if r.kind != allocator.Gateway || p == nil || p.prefetched == nil {
 		return false
 	}
-	gateway := p.stock.Settings().Gateway
+	gateway := p.prefetched.Settings().Gateway
 	if !gateway.IsValid() || assignable(p.Pool, gateway) {
 		return false
 	}
@@ -217,10 +217,10 @@ func (p *pool) anycastGateway(r addressRequest) bool {
 // holdStatic holds the address that a request with --ip has just got from an address server. If that cannot be
 // recorded, it releases the address.
 func (i *IPAM) holdStatic(ctx context.Context, p *pool, r addressRequest) error {
-	if p.stock == nil || !i.keepsExplicit(p, r) {
+	if p.prefetched == nil || !i.keepsExplicit(p, r) {
 		return nil
 	}
-	if err := p.stock.SetStatic(ctx, r.want, true); err != nil {
+	if err := p.prefetched.SetStatic(ctx, r.want, true); err != nil {
 		undoErr := i.undoAssign(ctx, r.id, r.want)
 		return fmt.Errorf("record address %s of pool %s: %w", r.want, p.Prefix, errors.Join(err, undoErr))
 	}
@@ -229,5 +229,5 @@ func (i *IPAM) holdStatic(ctx context.Context, p *pool, r addressRequest) error 
 
 // isStaticLocked reports whether an address from an address server is held for --ip; p.mu is held.
 func (p *pool) isStaticLocked(a netip.Addr) bool {
-	return p.stock != nil && p.stock.IsStatic(p.Book, a)
+	return p.prefetched != nil && p.prefetched.IsStatic(p.Allocator, a)
 }

@@ -174,7 +174,7 @@ func TestServerOutageIsBridgedByPrefetchedAddresses(t *testing.T) {
 		before := s.count(ipamapi.Take)
 		h.restart()
 		if fault == "hangs" {
-			h.stocks.CallTime = 200 * time.Millisecond
+			h.prefetch.CallTime = 200 * time.Millisecond
 		}
 		h.want("addr POOL 10.88.0.2 -> error: …in use…", "addr POOL -> 10.88.0.3/24", "addr POOL -> 10.88.0.4/24")
 		for range 10 {
@@ -185,7 +185,7 @@ func TestServerOutageIsBridgedByPrefetchedAddresses(t *testing.T) {
 		}
 		h.want("free POOL 10.88.0.2 -> ok", "addr POOL for web -> 10.88.0.2/24", "free POOL 10.88.0.2 -> ok", "addr POOL -> 10.88.0.2/24")
 		h.after(0)
-		if !strings.Contains(h.state().Trouble, words) {
+		if !strings.Contains(h.state().Warning, words) {
 			t.Error("status:", h.state())
 		}
 		h.want("unpool POOL -> ok")
@@ -258,7 +258,7 @@ func TestServerBindReturnsFreshOrCachedLabels(t *testing.T) {
 
 	s.set("away", nil)
 	h.restart()
-	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, l map[string]string) error {
+	h.prefetch.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, l map[string]string) error {
 		late = endpoint + " " + l["iface-id"]
 		return nil
 	}
@@ -281,7 +281,7 @@ func TestServerBindReturnsFreshOrCachedLabels(t *testing.T) {
 	want(h.bind("10.88.0.2", "e6", odd), "")
 	s.set("", nil)
 	h.after(0)
-	want(h.state().Trouble, "address 10.88.0.2: "+refusal)
+	want(h.state().Warning, "address 10.88.0.2: "+refusal)
 
 	// An endpoint that started with the recorded labels loses them if the server does not confirm them.
 	h.bind("10.88.0.2", "e7", web)
@@ -405,15 +405,15 @@ func TestServerSyncLoopIsNotBlockedByHangingServer(t *testing.T) {
 	h := s.host("a")
 	h.want("pool local 4 server=unix:other.sock -> …/24", "pool local 4 server=unix:site.sock server.network=lab -> POOL")
 	other.set("hangs", nil)
-	h.stocks.CallTime = time.Hour
+	h.prefetch.CallTime = time.Hour
 	var labels sync.Map
-	h.stocks.Label = func(_ context.Context, _ netip.Prefix, a netip.Addr, endpoint string, l map[string]string) error {
+	h.prefetch.Label = func(_ context.Context, _ netip.Prefix, a netip.Addr, endpoint string, l map[string]string) error {
 		labels.Store(endpoint, l["iface-id"] == a.String()+"-")
 		return nil
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	var loop, requests sync.WaitGroup
-	loop.Go(func() { _ = h.stocks.Run(ctx) })
+	loop.Go(func() { _ = h.prefetch.Run(ctx) })
 	defer loop.Wait()
 	defer cancel()
 	for n := range 30 {
@@ -439,7 +439,7 @@ func (s *testServer) agree(h serverHost, used []string) {
 	}
 	st, has := h.state(), s.addressesOf(h.name)
 	missing := slices.ContainsFunc(used, func(a string) bool { return !slices.Contains(has, netip.MustParsePrefix(a).Addr()) })
-	if missing || st.Trouble != "" || len(st.Unknown)+len(st.Unlisted) > 0 || st.Spare > 4 {
+	if missing || st.Warning != "" || len(st.Unknown)+len(st.Unlisted) > 0 || st.Spare > 4 {
 		s.t.Errorf("%s uses %v, the server lists %v; %+v", h.name, used, has, st)
 	}
 }

@@ -59,7 +59,7 @@ func TestServerIsNotCalledAfterReboot(t *testing.T) {
 		}
 	}
 	labels := map[string]string{}
-	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, l map[string]string) error {
+	h.prefetch.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, l map[string]string) error {
 		labels[endpoint] = l["iface-id"]
 		return nil
 	}
@@ -117,9 +117,9 @@ func TestServerIsNotCalledOnRestartWithTwoPools(t *testing.T) {
 				}
 				s.set("hangs", nil)
 				other.set("hangs", nil)
-				h.stocks.CallTime = 0 // every call times out before it reaches the server
+				h.prefetch.CallTime = 0 // every call times out before it reaches the server
 				h.after(time.Hour)
-				h.stocks.CallTime = time.Second
+				h.prefetch.CallTime = time.Second
 				clear(want)
 				before := calls()
 				if labels := start("e3", "db", mac) + start("e4", "web", ""); labels != "" || calls() > before {
@@ -128,7 +128,7 @@ func TestServerIsNotCalledOnRestartWithTwoPools(t *testing.T) {
 				s.set("", nil)
 				other.set("", nil)
 				h.restart() // the pending binds are stored on disk
-				h.stocks.Label = func(_ context.Context, _ netip.Prefix, a netip.Addr, endpoint string, l map[string]string) error {
+				h.prefetch.Label = func(_ context.Context, _ netip.Prefix, a netip.Addr, endpoint string, l map[string]string) error {
 					got[fmt.Sprint(endpoint, " ", a)] = l["iface-id"]
 					return nil
 				}
@@ -195,7 +195,7 @@ func TestServerRefusalOfOneMACDelaysNoOtherContainer(t *testing.T) {
 	s.set("", func(_ string, a *ipamapi.Answer) { a.Labels = map[string]string{"odd": "1"} })
 	h.after(0)
 	h.want("free POOL 10.88.0.2 -> ok", "addr POOL -> 10.88.0.2/24")
-	if !strings.Contains(h.state().Trouble, "10.88.0.3") || s.waits(h, 2, nil) {
+	if !strings.Contains(h.state().Warning, "10.88.0.3") || s.waits(h, 2, nil) {
 		t.Errorf("no refusal, or a start waits: %+v", h.state())
 	}
 }
@@ -215,12 +215,12 @@ func TestServerSyncContinuesAfterFailedBind(t *testing.T) {
 		s.waits(h, n, nil)
 	}
 	s.set("fails bind e2", nil)
-	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, _ map[string]string) error {
+	h.prefetch.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, _ map[string]string) error {
 		tries, labeled[endpoint] = tries+1, true
 		return io.EOF
 	}
 	h.after(0)
-	if len(labeled) != endpoints-1 || tries > 3*endpoints || h.state().Spare != 8 || !strings.Contains(h.state().Trouble, "502") {
+	if len(labeled) != endpoints-1 || tries > 3*endpoints || h.state().Spare != 8 || !strings.Contains(h.state().Warning, "502") {
 		t.Errorf("%d endpoints in %d tries; %+v", len(labeled), tries, h.state())
 	}
 	for n := 2; n < 2+endpoints; n++ {
@@ -245,7 +245,7 @@ func TestServerFailingAddressReleaseDelaysNoLabels(t *testing.T) {
 	h.want("free POOL 10.88.0.3 -> ok")
 	h.restart() // the next bind is left to the sync
 	h.bind("10.88.0.4", "restarted", nil)
-	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, l map[string]string) error {
+	h.prefetch.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, l map[string]string) error {
 		if endpoint == "restarted" {
 			label = l["iface-id"]
 		}
@@ -290,13 +290,13 @@ func TestServerHangingBindDoesNotBlockOtherBinds(t *testing.T) {
 		s.waits(h, n, nil)
 	}
 	s.set("hangs on e2", nil)
-	h.stocks.CallTime = time.Second // if a busy machine exceeds this timeout, the other binds are retried
+	h.prefetch.CallTime = time.Second // if a busy machine exceeds this timeout, the other binds are retried
 	waittest.Until(t, "the other binds", func() bool {
 		h.after(0)
 		all := s.plan().Networks[0].Addresses
 		return all[netip.MustParseAddr("10.88.0.3")].Endpoint+all[netip.MustParseAddr("10.88.0.4")].Endpoint == "e3e4"
 	})
-	if got := h.state().Trouble; !strings.Contains(got, "address 10.88.0.2: ") {
+	if got := h.state().Warning; !strings.Contains(got, "address 10.88.0.2: ") {
 		t.Error(got)
 	}
 }
@@ -318,7 +318,7 @@ func TestServerLateRefusalAffectsOnlyRefusedContainer(t *testing.T) {
 	})
 	h.after(time.Minute)
 	h.want("addr POOL 10.88.0.2 -> 10.88.0.2/24")
-	if !strings.Contains(h.state().Trouble, "10.88.0.3") || s.waits(h, 2, web) {
+	if !strings.Contains(h.state().Warning, "10.88.0.3") || s.waits(h, 2, web) {
 		t.Errorf("no refusal, or the other's restart waits: %+v", h.state())
 	}
 	h.want("free POOL 10.88.0.3 -> ok")
@@ -336,7 +336,7 @@ func TestServerSyncFetchesLabelsBeforeSpares(t *testing.T) {
 	h.want("free POOL 10.88.0.2 -> ok")
 	h.restart() // the next bind is left to the sync
 	h.bind("10.88.0.3", "e3", nil)
-	h.stocks.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, _ map[string]string) error {
+	h.prefetch.Label = func(_ context.Context, _ netip.Prefix, _ netip.Addr, endpoint string, _ map[string]string) error {
 		if endpoint == "e3" && takes == 0 {
 			takes = s.count(ipamapi.Take)
 		}
@@ -356,20 +356,20 @@ func TestServerSyncRerunsAtOnceForNewEndpoint(t *testing.T) {
 	h.want("addr POOL -> 10.88.0.2/24")
 	h.bind("10.88.0.2", "e1", nil)
 	h.after(0)
-	h.stocks.TendTime = time.Hour
+	h.prefetch.SyncInterval = time.Hour
 	var calls atomic.Int32
-	h.stocks.Label = func(context.Context, netip.Prefix, netip.Addr, string, map[string]string) error {
+	h.prefetch.Label = func(context.Context, netip.Prefix, netip.Addr, string, map[string]string) error {
 		if calls.Add(1) == 2 { // the second call is the last one of a sync that has nothing to do
 			h.Assigned("", siteSubnet, a, "e1", [6]byte{})
-			waittest.Until(t, "the loop wakes", func() bool { return len(h.stocks.Wake) == 0 })
+			waittest.Until(t, "the loop wakes", func() bool { return len(h.prefetch.Wake) == 0 })
 			time.Sleep(10 * time.Millisecond) // simulate a slow switch, so that the loop finds this sync still running
 		}
 		return nil
 	}
-	<-h.stocks.Wake
+	<-h.prefetch.Wake
 	ctx, cancel := context.WithCancel(t.Context())
 	var loop sync.WaitGroup
-	loop.Go(func() { _ = h.stocks.Run(ctx) })
+	loop.Go(func() { _ = h.prefetch.Run(ctx) })
 	defer loop.Wait()
 	defer cancel()
 	waittest.Until(t, "another round", func() bool { return calls.Load() > 2 })

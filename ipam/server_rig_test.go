@@ -206,10 +206,12 @@ func (h serverHost) want(lines ...string) {
 // after advances the clock, and then runs one sync with the address server.
 func (h serverHost) after(d time.Duration) {
 	h.clock = h.clock.Add(d)
-	h.stocks.Tend(h.tb.Context())
+	h.prefetch.Sync(h.tb.Context())
 }
 
-func (h serverHost) state() *prefetch.Status { return h.StockOf(siteSubnet, netip.Addr{}).Status() }
+func (h serverHost) state() *prefetch.Status {
+	return h.PrefetchPool(siteSubnet, netip.Addr{}).Status()
+}
 
 // bind returns the label of a new endpoint, or the error. The option mac sets a user-chosen MAC address; without it,
 // the MAC address is derived from the IP address.

@@ -68,7 +68,7 @@ func TestServerSpareYieldsOnceItsHolderConfirms(t *testing.T) {
 	for _, n := range []string{"2", "8", "9"} {
 		b.want("addr POOL 10.88.0." + n + " -> error: …host a has it for a container…`weft address forget 10.88.0." + n + "` there")
 	}
-	if st := a.state(); st.Spare != 2 || st.Trouble != "" {
+	if st := a.state(); st.Spare != 2 || st.Warning != "" {
 		t.Errorf("the holder: %+v", st)
 	}
 }
@@ -81,7 +81,7 @@ func TestServerRequestWaitsForHandover(t *testing.T) {
 	a.want("pool local fd90::/126 server=unix:site.sock server.spare=2 -> " + pool)
 	b.want("pool local fd90::/126 server=unix:site.sock server.spare=0 -> " + pool)
 	a.after(0)
-	b.stocks.HandoverTime = waittest.Timeout
+	b.prefetch.HandoverTime = waittest.Timeout
 	got := make(chan string, 1)
 	go func() { got <- b.do("addr " + pool + " fd90::2") }()
 	waittest.Until(t, "the holder yields", func() bool {
@@ -99,7 +99,7 @@ func TestServerSpareStaysWithHostThatDoesNotPoll(t *testing.T) {
 	s := newTestServer(t)
 	s.set("", func(_ string, a *ipamapi.Answer) { a.Handover = false })
 	a, b := s.lab("a", "server.spare=1"), s.lab("b", "server.spare=0")
-	b.stocks.HandoverTime = time.Hour
+	b.prefetch.HandoverTime = time.Hour
 	for range 2 {
 		a.after(time.Minute)
 		b.want("addr POOL 10.88.0.2 -> error: …host a has it, and cannot be asked…")
@@ -118,7 +118,7 @@ func TestServerDowngradeEndsPolling(t *testing.T) {
 	for range 3 {
 		h.after(5 * time.Second)
 	}
-	if n := s.count(ipamapi.Wanted); n != 2 || h.state().Trouble != "" {
+	if n := s.count(ipamapi.Wanted); n != 2 || h.state().Warning != "" {
 		t.Errorf("%d polls; %+v", n, h.state())
 	}
 }

@@ -24,8 +24,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// Readable returns an error if this version of weft cannot decode a record of the IPAM. It changes nothing.
-func Readable(ctx context.Context, s records.Store) error {
+// CheckRecords returns an error if this version of weft cannot decode a record of the IPAM. It changes nothing.
+func CheckRecords(ctx context.Context, s records.Store) error {
 	return s.Each(ctx, "ipam/", func(r store.Record) error {
 		if r.Key == shutdownKey { // a damaged shutdown record is ignored
 			if err := store.Decode(r.Key, r.Value, new(shutdownRecord)); errors.Is(err, store.ErrLater) {
@@ -61,7 +61,7 @@ func (i *IPAM) Load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(i.divided.Load(ctx), i.stocks.Load(ctx), i.savedBindings.Load(ctx), i.clients.Load(ctx), i.pins.Load(ctx)); err != nil {
+	if err := cmp.Or(i.divided.Load(ctx), i.prefetch.Load(ctx), i.savedBindings.Load(ctx), i.clients.Load(ctx), i.pins.Load(ctx)); err != nil {
 		return err
 	}
 	if err := cmp.Or(i.static.Load(ctx), i.displaced.Load(ctx), i.chosenMACs.Load(ctx)); err != nil {

@@ -88,7 +88,7 @@ func TestSlotReusesLeaseOfStalePoolWithoutServer(t *testing.T) {
 	l := newDHCPHost(t, nil)
 	l.startContainer(taskName(1), "", firstLeased)
 	l.reboot(time.Minute, dhcp.ErrSilent)
-	l.ReleaseForgottenPool(t.Context(), leasedPool, nil)
+	l.ReleaseStalePool(t.Context(), leasedPool, nil)
 	if id := l.up("lan0"); id != leasedPool {
 		t.Fatalf("the network returns with pool %s", id)
 	}

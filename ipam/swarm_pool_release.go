@@ -18,7 +18,7 @@ import (
 //
 // Upstream: Docker 20.10.24, 29.6.0: daemon/network.go, createNetwork.
 
-// staleReleaseTime limits the wait for etcd in ReleaseForgottenPool, which delays the plugin's start.
+// staleReleaseTime limits the wait for etcd in ReleaseStalePool, which delays the plugin's start.
 const staleReleaseTime = time.Second
 
 // SolePool returns the pool ID of a subnet that has one pool and one network, and otherwise "". lan is the link of the
@@ -58,11 +58,11 @@ func (i *IPAM) PoolOfAddress(lan string, subnet netip.Prefix, a netip.Addr) stri
 	return ids[0].String()
 }
 
-// ReleaseForgottenPool releases the addresses and the pool of a network that the driver still has, but that is stale:
+// ReleaseStalePool releases the addresses and the pool of a network that the driver still has, but that is stale:
 // the engine no longer knows it. auxiliary has the network's --aux-address values. Failed releases are retried in the
 // background. It returns the reservations that end with the pool. released is false if the pool may belong to another
 // network.
-func (i *IPAM) ReleaseForgottenPool(ctx context.Context, poolID string, auxiliary []netip.Addr) (reservations []string, released bool) {
+func (i *IPAM) ReleaseStalePool(ctx context.Context, poolID string, auxiliary []netip.Addr) (reservations []string, released bool) {
 	id, err := space.Parse(poolID)
 	if err != nil {
 		return nil, true
@@ -89,7 +89,7 @@ func (i *IPAM) ReleaseForgottenPool(ctx context.Context, poolID string, auxiliar
 	return reservations, true
 }
 
-// EndingReservations returns the reservations that ReleaseForgottenPool would return, and changes nothing.
+// EndingReservations returns the reservations that ReleaseStalePool would return, and changes nothing.
 func (i *IPAM) EndingReservations(poolID string) []string {
 	id, err := space.Parse(poolID)
 	if err != nil {
@@ -134,7 +134,7 @@ func (p *pool) endingReservations() (list []string) {
 	return list
 }
 
-// RestoreReservation repeats `weft address reserve` for a reservation from ReleaseForgottenPool, if its address is in
+// RestoreReservation repeats `weft address reserve` for a reservation from ReleaseStalePool, if its address is in
 // the pool. A failure is only logged.
 func (i *IPAM) RestoreReservation(ctx context.Context, poolID, reservation string) {
 	id, err := space.Parse(poolID)

@@ -12,7 +12,7 @@ func TestStalePoolReleasesNoLeaseOfSlot(t *testing.T) {
 		l := newDHCPHost(t, o)
 		l.startContainer(taskName(1), "", firstLeased)
 		l.reboot(time.Minute, nil)
-		l.ReleaseForgottenPool(t.Context(), leasedPool, nil)
+		l.ReleaseStalePool(t.Context(), leasedPool, nil)
 		if pools := len(l.poolsWhere(every)); l.server.released != 0 || pools != 0 {
 			t.Errorf("options %v: %d leases were released, and %d pools are left", o, l.server.released, pools)
 		}
@@ -34,8 +34,8 @@ func TestStaleRangeLeavesOtherNetworkAlone(t *testing.T) {
 	if id := h.PoolOfAddress("", subnet, auxiliary); id != swarm {
 		t.Errorf("an address in the other range has pool %q, want %s", id, swarm)
 	}
-	h.ReleaseForgottenPool(t.Context(), swarm, []netip.Addr{auxiliary})
-	h.ReleaseForgottenPool(t.Context(), local, nil) // one range is too few for two networks
+	h.ReleaseStalePool(t.Context(), swarm, []netip.Addr{auxiliary})
+	h.ReleaseStalePool(t.Context(), local, nil) // one range is too few for two networks
 	for a, want := range map[netip.Addr]bool{stays: true, slot: false, auxiliary: false} {
 		if got := h.Tenant("").HasAddress(subnet, a); got != want {
 			t.Errorf("%s is assigned: %t, want %t", a, got, want)
@@ -49,7 +49,7 @@ func TestStalePoolBesideOtherIPAMIsGrantedAgain(t *testing.T) {
 	id := h.do(request)
 	h.hold("10.1.0.0/24", "local", swarmID)
 	h.restart()
-	if _, released := h.ReleaseForgottenPool(t.Context(), id, nil); released {
+	if _, released := h.ReleaseStalePool(t.Context(), id, nil); released {
 		t.Error("a pool that either network may have counts as released")
 	}
 	if got := h.do(request); got != id {
@@ -62,7 +62,7 @@ func TestStalePoolWithLeaseOfSlotIsReleasedBesideOtherIPAM(t *testing.T) {
 	l.startContainer(taskName(1), "", firstLeased)
 	l.hold(leasedSubnet, "local", swarmID)
 	l.reboot(time.Minute, nil)
-	if _, released := l.ReleaseForgottenPool(t.Context(), leasedPool, nil); !released {
+	if _, released := l.ReleaseStalePool(t.Context(), leasedPool, nil); !released {
 		t.Error("the pool keeps the slot's lease")
 	}
 }
@@ -74,7 +74,7 @@ func TestReservationOfStalePoolIsRestored(t *testing.T) {
 	must(t, err)
 	l.restart()
 	announced := l.EndingReservations(leasedPool)
-	reservations, _ := l.ReleaseForgottenPool(t.Context(), leasedPool, nil)
+	reservations, _ := l.ReleaseStalePool(t.Context(), leasedPool, nil)
 	if !slices.Equal(announced, reservations) {
 		t.Errorf("EndingReservations returned %v, and the release %v", announced, reservations)
 	}

@@ -156,7 +156,7 @@ func (c *Cluster) PublishOne(n record.Network, e record.Endpoint, present bool) 
 // advertise puts this host's advertisement of a network into the Table; mu is held.
 func (c *Cluster) advertise(x *network) {
 	p := x.advertisement(c.c.Tasks != nil)
-	p.Name, p.Cipher = c.c.Name, c.advertisedKeys(x.rec)
+	p.Name, p.Encryption = c.c.Name, c.advertisedKeys(x.rec)
 	if x.rec.Options.Encrypted == record.EncryptWireGuard {
 		p.Ways = c.ways.Last().Advertised
 	}
@@ -168,7 +168,7 @@ func (c *Cluster) advertise(x *network) {
 func (c *Cluster) otherUnderlays() (list []netip.AddrPort) {
 	for _, u := range c.upUnderlays {
 		if u.Addr != c.activeUnderlay.Addr {
-			list = append(list, netip.AddrPortFrom(u.Addr, c.c.CipherPort))
+			list = append(list, netip.AddrPortFrom(u.Addr, c.c.WireGuardPort))
 		}
 	}
 	return list

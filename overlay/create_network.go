@@ -78,7 +78,7 @@ func (c *Cluster) Admit(ctx context.Context, n *record.Network) error {
 	}
 	mine, reach := (&network{rec: *n}).advertisement(false), c.reach()
 	c.mu.Lock()
-	mine.Cipher = c.advertisedKeys(*n)
+	mine.Encryption = c.advertisedKeys(*n)
 	c.mu.Unlock()
 	for _, p := range others {
 		if p.Host == c.c.Host || p.Gone {

@@ -30,7 +30,7 @@ func TestRemoteHostCannotTakeOverGateway(t *testing.T) {
 	}
 	task := netip.MustParseAddr("10.44.1.2")
 	for a, want := range map[netip.Addr]bool{gateway: false, netip.MustParseAddr("10.44.9.9"): true} {
-		v := cluster.View{Services: map[netip.Addr][]netip.Addr{a: {task}}, Stations: map[netip.Addr]datapath.MAC{task: {2, 9}}}
+		v := cluster.View{Services: map[netip.Addr][]netip.Addr{a: {task}}, MACs: map[netip.Addr]datapath.MAC{task: {2, 9}}}
 		if got := len(b.c.serviceEntries(n, v)) > 0; got != want {
 			t.Errorf("%s is served as the address of a service: %t", a, got)
 		}

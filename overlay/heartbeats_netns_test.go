@@ -85,7 +85,7 @@ func newTunnelHosts(t *testing.T, every time.Duration) (all []*tunnelHost) {
 // warningSummary summarizes the tunnel warnings in a host's status, with one word for each peer.
 func (b *tunnelHost) warningSummary() string {
 	var words []string
-	for _, t := range b.c.Status().Troubles {
+	for _, t := range b.c.Status().Warnings {
 		word := t.Peer + " deaf"
 		if strings.Contains(t.Reason, "our packets do not arrive there") {
 			word = t.Peer + " mute"

@@ -17,7 +17,7 @@ import (
 func newIPsecHost(t *testing.T) (*fakeHost, record.Network) {
 	t.Helper()
 	b := newFakeHost(t)
-	b.c.c.CipherPort = 7957
+	b.c.c.WireGuardPort = 7957
 	rec := testNetwork(42)
 	rec.Options.Encrypted = record.EncryptIPsec
 	if err := b.c.Admit(t.Context(), &rec); err != nil {
@@ -32,7 +32,7 @@ func (b *fakeHost) member(n int, at netip.Addr, epoch datapath.Key) error {
 	b.t.Helper()
 	key, p := datapath.Key{byte(n), 9}, advertise(n, 42)
 	p.Version, p.Port, p.Subnets, p.MTU = 1, datapath.EncryptedPort, b.c.table.Own()[0].Subnets, 1350
-	p.VTEP, p.Cipher = key.Addr(), cluster.Cipher{Key: key, Endpoint: netip.AddrPortFrom(at, 0), Epoch: epoch}
+	p.VTEP, p.Encryption = key.Addr(), cluster.EncryptionPeer{Key: key, Endpoint: netip.AddrPortFrom(at, 0), Epoch: epoch}
 	b.c.table.Heard(p.Host, p.Name)
 	_, err := b.c.table.Merge(cluster.Report{Advertisement: p})
 	return err
@@ -41,7 +41,7 @@ func (b *fakeHost) member(n int, at netip.Addr, epoch datapath.Key) error {
 // A host rejects an IPsec network if it cannot encrypt, or if other hosts use another kind of encryption.
 func TestAdmitRejectsUnsupportedOrMismatchedIPsec(t *testing.T) {
 	b := newFakeHost(t)
-	b.c.c.CipherPort = 7957
+	b.c.c.WireGuardPort = 7957
 	rec := testNetwork(42)
 	rec.Options.Encrypted = record.EncryptIPsec
 	b.encryptErr = errors.New("this kernel cannot encrypt")
@@ -51,7 +51,7 @@ func TestAdmitRejectsUnsupportedOrMismatchedIPsec(t *testing.T) {
 	b.encryptErr = nil
 	there := otherHost("10.44.0.0/16")
 	there.Port, there.MTU = datapath.EncryptedPort, 1350
-	there.Cipher = cluster.Cipher{Key: datapath.Key{1}, Endpoint: wireGuardEndpoint(vtep(1))}
+	there.Encryption = cluster.EncryptionPeer{Key: datapath.Key{1}, Endpoint: wireGuardEndpoint(vtep(1))}
 	b.c.transport, b.others = b, []cluster.Advertisement{there}
 	if err := b.c.Admit(t.Context(), new(rec)); err == nil || !strings.Contains(err.Error(), "host there has it with encryption, wireguard, and here ipsec") {
 		t.Errorf("a host with WireGuard: %v", err)
@@ -80,7 +80,7 @@ func TestWireGuardAndIPsecNetworksCoexist(t *testing.T) {
 	if len(esp.Peers) != 1 || len(wg.Peers) != 0 || esp.Inside != first.Underlay || wg.Port == 0 {
 		t.Errorf("hosts %+v and %+v", esp.Peers, wg.Peers)
 	}
-	if p := b.c.Status().Peers[0]; p.Cipher != nil || p.IPsec == nil || p.IPsec.Received != 7 || p.IPsec.Sent != 7 || p.IPsec.Handshake.Before(start) {
+	if p := b.c.Status().Peers[0]; p.WireGuard != nil || p.IPsec == nil || p.IPsec.Received != 7 || p.IPsec.Sent != 7 || p.IPsec.Handshake.Before(start) {
 		t.Errorf("status %+v", p.IPsec)
 	}
 }
@@ -91,7 +91,7 @@ func TestIPsecKeyIsAdvertisedOnlyOnceInstalled(t *testing.T) {
 	if err := b.member(1, vtep(1), datapath.Key{8}); err != nil {
 		t.Fatal(err)
 	}
-	told := func() datapath.Key { return b.c.table.Own()[0].Cipher.Epoch }
+	told := func() datapath.Key { return b.c.table.Own()[0].Encryption.Epoch }
 	first := told()
 	if first == (datapath.Key{}) {
 		t.Fatal("no epoch is told")
@@ -112,7 +112,7 @@ func TestIPsecKeyIsAdvertisedOnlyOnceInstalled(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.c.syncEncryption(t.Context())
-	list := b.c.Status().Troubles
+	list := b.c.Status().Warnings
 	if len(list) != 1 || !strings.Contains(list[0].Reason, "IPsec needs one version of IP") || len(b.ipsec[len(b.ipsec)-1].Peers) != 1 {
 		t.Errorf("troubles %+v", list)
 	}
@@ -133,14 +133,14 @@ func TestRecreatedIPsecNetworkGetsNewKeys(t *testing.T) {
 		}
 		return last.Peers[0].Out
 	}
-	first, epoch := sends(), b.c.table.Own()[0].Cipher.Epoch
+	first, epoch := sends(), b.c.table.Own()[0].Encryption.Epoch
 	b.c.Withdraw(rec)
 	b.c.syncEncryption(t.Context())
 	if err := b.c.Admit(t.Context(), &rec); err != nil {
 		t.Fatal(err)
 	}
 	b.c.Publish(rec, nil)
-	if sends() == first || b.c.table.Own()[0].Cipher.Epoch == epoch {
+	if sends() == first || b.c.table.Own()[0].Encryption.Epoch == epoch {
 		t.Error("the keys are the same")
 	}
 }
@@ -150,10 +150,10 @@ func TestRecreatedIPsecNetworkGetsNewKeys(t *testing.T) {
 func TestIPsecEndpointIsAdvertisedWithoutPort(t *testing.T) {
 	b, _ := newIPsecHost(t)
 	p := b.c.table.Own()[0]
-	if p.Cipher.Endpoint.Port() != 0 || p.Cipher.Endpoint.Addr() != b.under.Addr {
-		t.Errorf("advertised %s", p.Cipher.Endpoint)
+	if p.Encryption.Endpoint.Port() != 0 || p.Encryption.Endpoint.Addr() != b.under.Addr {
+		t.Errorf("advertised %s", p.Encryption.Endpoint)
 	}
-	p.Cipher.Epoch = datapath.Key{}
+	p.Encryption.Epoch = datapath.Key{}
 	if err := p.Check(cluster.Latest(time.Now())); err == nil {
 		t.Error("a WireGuard device without a port is believed")
 	}

@@ -41,21 +41,21 @@ func (c *Cluster) fitUnderlay(ctx context.Context, f follower, u datapath.Underl
 			lower[vni] = l
 			continue
 		}
-		t := cluster.Trouble{Peer: fmt.Sprintf("network with VNI %d", n.VNI), Since: now.UTC(), Reason: fmt.Sprintf(
+		t := cluster.Warning{Peer: fmt.Sprintf("network with VNI %d", n.VNI), Since: now.UTC(), Reason: fmt.Sprintf(
 			"mtu %d does not fit into the underlay any more: %s carries %d and the tunnel adds %d, at most %d",
 			n.MTU, l.Source, l.PathMTU, l.PathMTU-l.NetworkMTU, l.NetworkMTU),
 			Remedy: "raise the MTU of " + l.Source}
 		if n.Bears(l.NetworkMTU) {
 			t.Remedy = fmt.Sprintf("create the network again on all hosts with -o mtu=%d, or %s", l.NetworkMTU, t.Remedy)
 		}
-		if i := slices.IndexFunc(before, func(o cluster.Trouble) bool { return o.Peer == t.Peer }); i >= 0 {
+		if i := slices.IndexFunc(before, func(o cluster.Warning) bool { return o.Peer == t.Peer }); i >= 0 {
 			t.Since = before[i].Since
 		} else {
 			c.c.Log.Warnf("%s: %s", t.Peer, t.Reason)
 		}
 		c.mtuWarnings = append(c.mtuWarnings, t)
 	}
-	slices.SortFunc(c.mtuWarnings, func(a, b cluster.Trouble) int { return cmp.Compare(a.Peer, b.Peer) })
+	slices.SortFunc(c.mtuWarnings, func(a, b cluster.Warning) int { return cmp.Compare(a.Peer, b.Peer) })
 	c.mu.Unlock()
 	for vni, l := range lower {
 		c.lowerMTU(ctx, f, vni, l.NetworkMTU, fmt.Sprintf("%s carries %d", l.Source, l.PathMTU))

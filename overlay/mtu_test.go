@@ -102,21 +102,21 @@ func TestNetworkMTUFollowsLoweredUnderlayMTU(t *testing.T) {
 	look(1500)
 	look(1280)
 	look(1500)
-	if len(b.loweredMTUs) > 0 || len(b.c.Status().Troubles) > 0 {
-		t.Errorf("lowered %q, troubles %+v", b.loweredMTUs, b.c.Status().Troubles)
+	if len(b.loweredMTUs) > 0 || len(b.c.Status().Warnings) > 0 {
+		t.Errorf("lowered %q, troubles %+v", b.loweredMTUs, b.c.Status().Warnings)
 	}
 	look(1400)
 	look(1400)
 	if own(4242) != 1350 || own(4243) != 1440 || !b.logged("the MTU is now 1350, and was 1450: eth0 carries 1400") {
 		t.Errorf("MTU %d and %d", own(4242), own(4243))
 	}
-	list := b.c.Status().Troubles
+	list := b.c.Status().Warnings
 	if len(list) != 1 || list[0].Reason != "mtu 1440 does not fit into the underlay any more: eth0 carries 1400 and the tunnel adds 50, at most 1350" {
 		t.Errorf("troubles %+v", list)
 	}
 	look(1500)
-	if own(4242) != 1350 || len(b.c.Status().Troubles) != 0 {
-		t.Errorf("MTU %d, troubles %+v", own(4242), b.c.Status().Troubles)
+	if own(4242) != 1350 || len(b.c.Status().Warnings) != 0 {
+		t.Errorf("MTU %d, troubles %+v", own(4242), b.c.Status().Warnings)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestUnderlayMTUTooSmallForIPv6CausesWarning(t *testing.T) {
 		for _, at := range []time.Time{now, now.Add(time.Minute)} {
 			b.c.fitUnderlay(t.Context(), b, u, at)
 		}
-		list := b.c.Status().Troubles
+		list := b.c.Status().Warnings
 		const reason = "mtu 1450 does not fit into the underlay any more: eth0 carries 1300 and the tunnel adds 50, at most 1250"
 		if len(list) != c.troubles || c.troubles > 0 && list[0].Reason != reason {
 			t.Errorf("%d: troubles %+v", c.carries, list)

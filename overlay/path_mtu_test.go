@@ -81,7 +81,7 @@ func TestNetworksAdoptPathMTUUnlessConfigured(t *testing.T) {
 		if !slices.Equal(b.loweredMTUs, []string{"42 1378"}) || !b.logged("the MTU is now 1378, and was 1450: the path to host b carries 1428") {
 			t.Errorf("lowered %q", b.loweredMTUs)
 		}
-		list := b.c.Status().Troubles
+		list := b.c.Status().Warnings
 		const reason = "mtu 1440 does not fit into the underlay any more: the path to host b carries 1428 and the tunnel adds 50, at most 1378"
 		if len(list) != 1 || list[0].Reason != reason {
 			t.Errorf("troubles %+v", list)

@@ -37,7 +37,7 @@ func TestUnderlayFailsOverWhenCableIsPulled(t *testing.T) {
 	on := func(preferred bool) func() bool {
 		return func() bool {
 			for _, x := range all {
-				list, err := x.CipherPeers()
+				list, err := x.WireGuardPeers()
 				if err != nil || len(list) != 1 || second.Contains(list[0].Endpoint.Addr()) != preferred || x.pathTo(all[1-x.n]) != "direct" {
 					return false
 				}
@@ -66,7 +66,7 @@ func TestUnderlayFailsOverWhenCableIsPulled(t *testing.T) {
 	back.awaitAnswers()
 	sent, lost, pause := s.since()
 	t.Logf("a cable is pulled: %d of %d datagrams are lost, the longest pause is %v", lost, sent, pause)
-	if all := b.c.Status().Troubles; len(all) == 0 || !strings.Contains(all[0].Reason, "interface eth1 has no carrier") {
+	if all := b.c.Status().Warnings; len(all) == 0 || !strings.Contains(all[0].Reason, "interface eth1 has no carrier") {
 		t.Errorf("status %+v", all)
 	}
 

@@ -93,7 +93,7 @@ func runHosts(t *testing.T, all []*encryptedHost, quiet func(n int) bool) {
 			if !t.Failed() {
 				continue
 			}
-			states, err := x.CipherPeers()
+			states, err := x.WireGuardPeers()
 			t.Logf("host %d says %+v\nWireGuard: %+v, %v", n, x.c.ways.Last().Advertised, states, err)
 			x.ns.Do(func() {
 				const script = "grep udp /proc/net/nf_conntrack; nft list table inet weft"
@@ -122,7 +122,7 @@ func runHosts(t *testing.T, all []*encryptedHost, quiet func(n int) bool) {
 // pathTo returns the host that relays packets from one host to another, and why, or "direct".
 func (x *encryptedHost) pathTo(to *encryptedHost) string {
 	for _, p := range x.c.Status().Peers {
-		if p.ID != id(to.n) || p.Cipher == nil || p.Cipher.Handshake.IsZero() {
+		if p.ID != id(to.n) || p.WireGuard == nil || p.WireGuard.Handshake.IsZero() {
 			continue
 		}
 		if p.Relay != nil {

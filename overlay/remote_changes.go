@@ -109,7 +109,7 @@ func (c *Cluster) followEndpoints(ctx context.Context, f follower, vni uint32, c
 		return false // the full update reports the error
 	}
 	c.mu.Lock()
-	moved := n.moves(c.backend, changes.Stations)
+	moved := n.moves(c.backend, changes.MACs)
 	c.mu.Unlock()
 	c.announce(vni, moved)
 	return true
@@ -154,8 +154,8 @@ func (c *Cluster) afterFullUpdate(ctx context.Context, vni uint32) {
 		if more {
 			time.AfterFunc(conflictDelay, func() { c.table.MarkDirty(vni) })
 		}
-		moved = n.moves(c.backend, view.Stations)
-		n.forget(view.Stations)
+		moved = n.moves(c.backend, view.MACs)
+		n.forget(view.MACs)
 	}
 	c.mu.Unlock()
 	for _, conflict := range newConflicts {

@@ -21,7 +21,7 @@ func (c *Cluster) serviceEntries(n record.Network, v cluster.View) (list []datap
 	tunnel := c.backend.Network(n).VXLANs[0].Name
 	macs := map[netip.Addr]datapath.MAC{}
 	for _, s := range slices.SortedFunc(maps.Keys(v.Services), netip.Addr.Compare) {
-		tasks := slices.DeleteFunc(slices.Clone(v.Services[s]), func(a netip.Addr) bool { return v.Stations[a] == datapath.ServiceMAC })
+		tasks := slices.DeleteFunc(slices.Clone(v.Services[s]), func(a netip.Addr) bool { return v.MACs[a] == datapath.ServiceMAC })
 		if len(tasks) == 0 || isGateway(n, s) {
 			continue
 		}
@@ -37,7 +37,7 @@ func (c *Cluster) serviceEntries(n record.Network, v cluster.View) (list []datap
 		}
 	}
 	for a := range v.Served { // Served includes tasks that get no new connections, so that existing connections continue
-		if m := v.Stations[a]; len(macs) > 0 && m != datapath.ServiceMAC {
+		if m := v.MACs[a]; len(macs) > 0 && m != datapath.ServiceMAC {
 			macs[a] = m
 		}
 	}

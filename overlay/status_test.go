@@ -40,18 +40,18 @@ func TestTunnelRemedyMentionsMissingUnderlay(t *testing.T) {
 	first, second := lan("eth1", "192.168.2.0/24"), lan("eth0", "192.168.1.0/24")
 	for name, x := range map[string]struct {
 		upUnderlays   []datapath.Underlay
-		downUnderlays []cluster.Trouble
+		downUnderlays []cluster.Warning
 		vtep          string
 		want          string
 	}{
 		"one LAN":     {[]datapath.Underlay{second}, nil, "192.168.1.12", "open"},
 		"same LAN":    {[]datapath.Underlay{first, second}, nil, "192.168.2.12", "open"},
-		"pulled here": {[]datapath.Underlay{second}, []cluster.Trouble{{}}, "192.168.2.12", "this host lacks"},
+		"pulled here": {[]datapath.Underlay{second}, []cluster.Warning{{}}, "192.168.2.12", "this host lacks"},
 		"there":       {[]datapath.Underlay{first, second}, nil, "192.168.1.12", "it uses the LAN 192.168.1.0/24, and this host 192.168.2.0/24"},
 	} {
 		b := newFakeHost(t)
 		b.c.upUnderlays, b.c.downUnderlays = x.upUnderlays, x.downUnderlays
-		list := []cluster.Trouble{{ID: "b", Remedy: "open"}}
+		list := []cluster.Warning{{ID: "b", Remedy: "open"}}
 		peers := []cluster.Peer{{ID: "a", VTEP: netip.MustParseAddr("192.168.9.9")}, {ID: "b", VTEP: netip.MustParseAddr(x.vtep)}}
 		if got := b.c.addUnderlayRemedy(list, peers)[0].Remedy; !strings.Contains(got, x.want) {
 			t.Errorf("%s: %q, want %q", name, got, x.want)

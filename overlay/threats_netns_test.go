@@ -314,7 +314,7 @@ func TestEncryptedNetworkRejectsInjectionAndReplay(t *testing.T) {
 	// packets, but host b does not get them either until it sends something itself.
 	lie := c.c.table.Own()[0]
 	lie.Version++
-	lie.VTEP, lie.Cipher.Key, lie.Endpoints = b.rec.Underlay, b.c.key.Public(), nil
+	lie.VTEP, lie.Encryption.Key, lie.Endpoints = b.rec.Underlay, b.c.key.Public(), nil
 	if _, err := a.c.table.Merge(cluster.Report{Advertisement: lie}); err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func TestUnencryptedNetworkAcrossNATIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if list := b.c.Status().Troubles; len(list) != 1 || list[0].Remedy != tunnelmon.NATRemedy {
+		if list := b.c.Status().Warnings; len(list) != 1 || list[0].Remedy != tunnelmon.NATRemedy {
 			t.Errorf("troubles %+v", list)
 		}
 	})

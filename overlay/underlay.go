@@ -267,8 +267,8 @@ func (c *Cluster) setDownUnderlays(downUnderlays []error) {
 	before := c.downUnderlays
 	c.downUnderlays = nil
 	for _, err := range downUnderlays {
-		t := underlayTrouble(err.Error())
-		if i := slices.IndexFunc(before, func(o cluster.Trouble) bool { return o.Reason == t.Reason }); i >= 0 {
+		t := warningOfUnderlay(err.Error())
+		if i := slices.IndexFunc(before, func(o cluster.Warning) bool { return o.Reason == t.Reason }); i >= 0 {
 			t.Since = before[i].Since
 		} else {
 			c.c.Log.WithError(err).Warn("overlay networks: an underlay is down or missing")
@@ -279,7 +279,7 @@ func (c *Cluster) setDownUnderlays(downUnderlays []error) {
 
 // setUnderlayWarning records why this host has no underlay, or "" if it has one, and reports whether that changed.
 func (c *Cluster) setUnderlayWarning(message string) bool {
-	t := underlayTrouble(message)
+	t := warningOfUnderlay(message)
 	t.NoUnderlay = true
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -291,8 +291,8 @@ func (c *Cluster) setUnderlayWarning(message string) bool {
 	return changed
 }
 
-// underlayTrouble turns the message of an underlay's error, which ends with its remedy, into a warning.
-func underlayTrouble(message string) cluster.Trouble {
+// warningOfUnderlay turns the message of an underlay's error, which ends with its remedy, into a warning.
+func warningOfUnderlay(message string) cluster.Warning {
 	reason, remedy, _ := strings.Cut(message, "; ")
-	return cluster.Trouble{Peer: "this host", Reason: reason, Remedy: remedy, Since: time.Now().UTC()}
+	return cluster.Warning{Peer: "this host", Reason: reason, Remedy: remedy, Since: time.Now().UTC()}
 }

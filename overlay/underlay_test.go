@@ -19,7 +19,7 @@ func TestFirstWorkingUnderlayCarriesTunnels(t *testing.T) {
 		p := netip.MustParsePrefix(addr)
 		return datapath.Underlay{Addr: p.Addr(), Link: "lan", MTU: mtu, Net: p.Masked()}
 	}
-	b.c.c.Underlay, b.c.c.CipherPort = "eth1,eth0,eth9", 7957
+	b.c.c.Underlay, b.c.c.WireGuardPort = "eth1,eth0,eth9", 7957
 	b.links = map[string]datapath.Underlay{"eth1": named("198.51.100.1/24", 9000), "eth0": named("192.0.2.1/24", 1500)}
 	rec := testNetwork(42)
 	rec.Options.Encrypted = record.EncryptWireGuard
@@ -57,7 +57,7 @@ func TestFirstWorkingUnderlayCarriesTunnels(t *testing.T) {
 			t.Errorf("without %q: an MTU of %d does not fit into both", c.dead, b.c.activeUnderlay.MTU)
 		}
 		p := b.c.table.Own()[0]
-		places := append([]netip.AddrPort{p.Cipher.Endpoint}, p.Ways.Also...)
+		places := append([]netip.AddrPort{p.Encryption.Endpoint}, p.Ways.Also...)
 		if b.c.underlay.String() != c.underlay || fmt.Sprint(places) != c.places {
 			t.Errorf("without %q: %s, and told %v", c.dead, b.c.underlay, places)
 		}
@@ -69,7 +69,7 @@ func TestFirstWorkingUnderlayCarriesTunnels(t *testing.T) {
 		if token, err := b.c.Token(t.Context(), 7947); err != nil || !strings.Contains(token, "@"+c.underlay+":7947,") || strings.Count(token, ":7947") != 2 {
 			t.Errorf("without %q: the token is %s, %v", c.dead, token, err)
 		}
-		list := b.c.Status().Troubles
+		list := b.c.Status().Warnings
 		for i, want := range c.troubles {
 			if len(list) != len(c.troubles) || !strings.Contains(list[i].Reason, want) {
 				t.Errorf("without %q: status %+v, want %q", c.dead, list, c.troubles)

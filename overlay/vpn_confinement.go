@@ -197,7 +197,7 @@ func (c *Cluster) vpnElements(n record.Network, members []netip.Addr) []datapath
 
 // setVPNWarning records why the firewall drops tunnel packets that would bypass the VPN, or "" if it drops none.
 func (c *Cluster) setVPNWarning(message string) {
-	t := underlayTrouble(message)
+	t := warningOfUnderlay(message)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if t.Reason == c.vpnWarning.Reason {

@@ -133,7 +133,7 @@ func (b *fakeHost) takeVPNStep(step vpnStep, member netip.Addr) (got, advice str
 	if list := b.c.vpnElements(encrypted, []netip.Addr{member}); len(list) > 0 {
 		b.t.Errorf("an encrypted network is confined too: %v", list)
 	}
-	for _, trouble := range b.c.Status().Troubles {
+	for _, trouble := range b.c.Status().Warnings {
 		if _, rest, found := strings.Cut(trouble.Remedy, "`weft set UNDERLAY="); found {
 			advice, _, _ = strings.Cut(rest, "`")
 		}

@@ -69,7 +69,7 @@ func (b Backend) Network(n record.Network) datapath.State {
 		MAC: datapath.HashMAC(fmt.Sprintf("tunnel of VNI %d", n.VNI)),
 	}}
 	if switched(n) {
-		s.Shortcuts = []datapath.FastPath{{Tunnel: s.VXLANs[0].Name, Link: s.VXLANs[0].Name}}
+		s.FastPaths = []datapath.FastPath{{Tunnel: s.VXLANs[0].Name, Link: s.VXLANs[0].Name}}
 	}
 	if publishesOnAllHosts(n) {
 		s.ReturnPaths = []datapath.ReturnPath{{Tunnel: s.VXLANs[0].Name, Bridge: br.Name, Gateway: br.MAC, Host: datapath.ReturnMAC(n.Underlay)}}
@@ -92,7 +92,7 @@ func (b Backend) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	v := s.Veths[0]
 	if switched(n) && v.PeerMAC != (datapath.MAC{}) {
 		vx := Tunnel(v.Master)
-		s.Shortcuts = []datapath.FastPath{{Tunnel: vx, Link: v.Name, Own: mode.Station(n, e)}, {Tunnel: vx, Link: v.Name, MAC: v.PeerMAC}}
+		s.FastPaths = []datapath.FastPath{{Tunnel: vx, Link: v.Name, Own: mode.SourceAddrs(n, e)}, {Tunnel: vx, Link: v.Name, MAC: v.PeerMAC}}
 	}
 	for _, a := range e.Addrs {
 		if a.Addr().Is4() {
@@ -129,7 +129,7 @@ func (b Backend) remote(n record.Network, v cluster.View) datapath.State {
 		}
 		s.Forwards = append(s.Forwards, datapath.Forward{Link: vx, MAC: mac, VTEP: vtep})
 		if switched(n) {
-			s.Shortcuts = append(s.Shortcuts, datapath.FastPath{Tunnel: vx, Link: vx, MAC: mac})
+			s.FastPaths = append(s.FastPaths, datapath.FastPath{Tunnel: vx, Link: vx, MAC: mac})
 		}
 	}
 	for a, mac := range v.Neighbors {

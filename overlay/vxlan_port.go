@@ -16,7 +16,7 @@ const Port = 4793
 // unless they come from a host of the network. If a program uses the port in the tunnels' own IP family, the kernel
 // rejects the port.
 func (c *Cluster) checkPort(n record.Network) error {
-	p, own := n.Options.Port, c.c.CipherPort
+	p, own := n.Options.Port, c.c.WireGuardPort
 	if p == 0 {
 		return nil
 	}

@@ -35,8 +35,8 @@ func TestFastPathIsUsedOnlyForPlainSwitching(t *testing.T) {
 			s := b.Network(n)
 			e := b.Endpoint(n, record.Endpoint{ID: strings.Repeat("0b", 32), MAC: here})
 			vx, port := s.VXLANs[0].Name, e.Veths[0].Name
-			got := [][]datapath.FastPath{s.Shortcuts, e.Shortcuts,
-				b.remote(n, cluster.View{Forwards: map[datapath.MAC]netip.Addr{away: netip.MustParseAddr("192.0.2.2")}}).Shortcuts}
+			got := [][]datapath.FastPath{s.FastPaths, e.FastPaths,
+				b.remote(n, cluster.View{Forwards: map[datapath.MAC]netip.Addr{away: netip.MustParseAddr("192.0.2.2")}}).FastPaths}
 			want := [][]datapath.FastPath{nil, nil, nil}
 			if c.want {
 				want = [][]datapath.FastPath{

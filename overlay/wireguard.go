@@ -56,14 +56,14 @@ func (c *Cluster) tunnelAddr(n record.Network, underlay netip.Addr) netip.Addr {
 }
 
 // advertisedKeys returns the keys and the endpoint that this host advertises for a network; c.mu is held.
-func (c *Cluster) advertisedKeys(n record.Network) cluster.Cipher {
+func (c *Cluster) advertisedKeys(n record.Network) cluster.EncryptionPeer {
 	switch n.Options.Encrypted {
 	case "":
-		return cluster.Cipher{}
+		return cluster.EncryptionPeer{}
 	case record.EncryptIPsec:
-		return cluster.Cipher{Key: c.ipsec.Public(), Endpoint: netip.AddrPortFrom(c.activeUnderlay.Addr, 0), Epoch: c.epoch}
+		return cluster.EncryptionPeer{Key: c.ipsec.Public(), Endpoint: netip.AddrPortFrom(c.activeUnderlay.Addr, 0), Epoch: c.epoch}
 	default:
-		return cluster.Cipher{Key: c.key.Public(), Endpoint: netip.AddrPortFrom(c.activeUnderlay.Addr, c.c.CipherPort)}
+		return cluster.EncryptionPeer{Key: c.key.Public(), Endpoint: netip.AddrPortFrom(c.activeUnderlay.Addr, c.c.WireGuardPort)}
 	}
 }
 
@@ -71,7 +71,7 @@ func (c *Cluster) advertisedKeys(n record.Network) cluster.Cipher {
 // network, so that a host that cannot encrypt fails the request.
 func (c *Cluster) admitEncrypted(ctx context.Context, n *record.Network, u datapath.Underlay) error {
 	if n.Options.Port != 0 {
-		return fmt.Errorf("remove the option port: all encrypted networks share one transport, WireGuard at UDP %d or IPsec", c.c.CipherPort)
+		return fmt.Errorf("remove the option port: all encrypted networks share one transport, WireGuard at UDP %d or IPsec", c.c.WireGuardPort)
 	}
 	if u.MTU < tunnelmon.MinUnderlayMTU {
 		return fmt.Errorf("%s carries packets of %d bytes, and encryption needs %d", u.Link, u.MTU, tunnelmon.MinUnderlayMTU)
@@ -106,7 +106,7 @@ func (c *Cluster) syncWireGuard(ctx context.Context, creating bool) error {
 		if !u.Addr.IsValid() { // there is no underlay yet, so no peer can be reached
 			return nil
 		}
-		want = datapath.WireGuardConfig{Key: c.key, Port: c.c.CipherPort, MTU: tunnelmon.EncryptedMTU(u.MTU)}
+		want = datapath.WireGuardConfig{Key: c.key, Port: c.c.WireGuardPort, MTU: tunnelmon.EncryptedMTU(u.MTU)}
 	}
 	peers := c.table.WireGuardPeers()
 	c.mu.Lock()
@@ -165,7 +165,7 @@ func (c *Cluster) syncEncryption(ctx context.Context) {
 	c.mu.Lock()
 	before := c.encryptionErr
 	if before.Reason != text {
-		c.encryptionErr = cluster.Trouble{
+		c.encryptionErr = cluster.Warning{
 			Peer:   "this host",
 			Reason: text,
 			Remedy: "fix the error; until then, no traffic of encrypted networks leaves this host",
@@ -197,7 +197,7 @@ const deviceStateTimeout = time.Second
 // addEncryptionStatus adds the kernel's WireGuard and IPsec state to the peers.
 func (c *Cluster) addEncryptionStatus(peers []cluster.Peer) {
 	c.addIPsecStatus(peers)
-	if !slices.ContainsFunc(peers, func(p cluster.Peer) bool { return p.Cipher != nil }) {
+	if !slices.ContainsFunc(peers, func(p cluster.Peer) bool { return p.WireGuard != nil }) {
 		return
 	}
 	type answer struct {
@@ -206,7 +206,7 @@ func (c *Cluster) addEncryptionStatus(peers []cluster.Peer) {
 	}
 	answers := make(chan answer, 1)
 	go func() {
-		list, err := c.c.Sealer.CipherPeers()
+		list, err := c.c.Sealer.WireGuardPeers()
 		answers <- answer{list, err}
 	}()
 	a := answer{err: errors.New("the kernel does not answer")}
@@ -218,12 +218,12 @@ func (c *Cluster) addEncryptionStatus(peers []cluster.Peer) {
 		c.c.Log.WithError(a.err).Debug("read the state of encrypted tunnels")
 	}
 	for n, p := range peers {
-		if p.Cipher == nil {
+		if p.WireGuard == nil {
 			continue
 		}
-		if i := slices.IndexFunc(a.list, func(s datapath.PeerState) bool { return s.Key == p.Cipher.Key }); i >= 0 {
-			*p.Cipher = a.list[i]
+		if i := slices.IndexFunc(a.list, func(s datapath.PeerState) bool { return s.Key == p.WireGuard.Key }); i >= 0 {
+			*p.WireGuard = a.list[i]
 		}
-		peers[n].Relay = c.ways.Detour(p.Cipher.Key, peers)
+		peers[n].Relay = c.ways.Detour(p.WireGuard.Key, peers)
 	}
 }

@@ -41,8 +41,8 @@ func (x *encryptedHost) Encrypt(ctx context.Context, c datapath.WireGuardConfig)
 	return lines, err
 }
 
-func (x *encryptedHost) CipherPeers() (list []datapath.PeerState, err error) {
-	x.ns.Do(func() { list, err = x.k.CipherPeers() })
+func (x *encryptedHost) WireGuardPeers() (list []datapath.PeerState, err error) {
+	x.ns.Do(func() { list, err = x.k.WireGuardPeers() })
 	return list, err
 }
 
@@ -86,7 +86,7 @@ func newEncryptedHosts(t *testing.T, count, mtu int, before ...func(x *encrypted
 		}
 		t.Cleanup(x.k.Close)
 		x.c.c.IPsec = x
-		x.c.c.Sealer, x.c.c.Host, x.c.c.Name, x.c.table, x.c.c.CipherPort = x, id(n), id(n), cluster.NewTable(id(n), time.Minute), 7957
+		x.c.c.Sealer, x.c.c.Host, x.c.c.Name, x.c.table, x.c.c.WireGuardPort = x, id(n), id(n), cluster.NewTable(id(n), time.Minute), 7957
 		x.c.c.Authentic = func(JoinConfig) error { return nil }
 		u := datapath.Underlay{Addr: vtep(n), Link: "eth0", MTU: mtu}
 		x.rec.Options.Encrypted, x.rec.Options.Egress, x.rec.VNI = x.rec.Options.Encrypted.Or(record.EncryptWireGuard), record.EgressEngine, 42
@@ -356,7 +356,7 @@ func testEncrypted(t *testing.T, how record.Encryption, name string) {
 	if i < 0 {
 		t.Fatalf("status of peers: %+v", peers)
 	}
-	state, port := peers[i].Cipher, uint16(7957)
+	state, port := peers[i].WireGuard, uint16(7957)
 	if how == record.EncryptIPsec {
 		state, port = peers[i].IPsec, 0
 	}

@@ -17,7 +17,7 @@ const checkInterval = 5 * time.Second
 func (c *Cluster) checkPaths(ctx context.Context) {
 	hosts := c.table.WireGuardPeers()
 	self, now := c.key.Public(), time.Now()
-	states, err := c.c.Sealer.CipherPeers()
+	states, err := c.c.Sealer.WireGuardPeers()
 	if err != nil {
 		c.c.Log.WithError(err).Debug("read the state of encrypted tunnels")
 		return
@@ -36,7 +36,7 @@ func (c *Cluster) checkPaths(ctx context.Context) {
 		return u.Addr
 	}
 	host := paths.Host{Facing: sourceAddr, Forwards: c.forwards, RoundTrip: roundTrip}
-	advertisementChanged, firewallChanged := c.ways.Relay(self, hosts, paths.FirstPort(c.c.CipherPort), host, now)
+	advertisementChanged, firewallChanged := c.ways.Relay(self, hosts, paths.FirstPort(c.c.WireGuardPort), host, now)
 	if !advertisementChanged && !firewallChanged {
 		return
 	}

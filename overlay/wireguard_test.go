@@ -18,7 +18,7 @@ import (
 // A host that cannot encrypt, or would accept anyone's key, rejects an encrypted network and says why.
 func TestAdmitRejectsEncryptionThatCannotWork(t *testing.T) {
 	b := newFakeHost(t)
-	b.c.c.CipherPort = 7957
+	b.c.c.WireGuardPort = 7957
 	rec := testNetwork(42)
 	rec.Options.Encrypted = record.EncryptWireGuard
 	for _, c := range []struct {
@@ -75,7 +75,7 @@ func TestWireGuardKeyPersistsAndIsNeverPrinted(t *testing.T) {
 // The WireGuard device's peers are exactly the hosts that share an encrypted network, at their current addresses.
 func TestWireGuardPeersAreHostsOfEncryptedNetworks(t *testing.T) {
 	b := newFakeHost(t)
-	b.c.c.CipherPort = 7957
+	b.c.c.WireGuardPort = 7957
 	for vni, how := range map[uint32]record.Encryption{42: record.EncryptWireGuard, 43: record.EncryptWireGuard, 44: ""} {
 		rec := testNetwork(vni)
 		rec.Options.Encrypted = how
@@ -89,13 +89,13 @@ func TestWireGuardPeersAreHostsOfEncryptedNetworks(t *testing.T) {
 		key := datapath.Key{byte(n)}
 		p := advertise(n, vni)
 		p.Version, p.Port, p.Subnets, p.MTU = version, datapath.EncryptedPort, b.c.table.Own()[0].Subnets, 1350
-		p.Cipher = cluster.Cipher{Key: key, Endpoint: wireGuardEndpoint(vtep(n + int(version)))}
+		p.Encryption = cluster.EncryptionPeer{Key: key, Endpoint: wireGuardEndpoint(vtep(n + int(version)))}
 		p.VTEP = key.Addr()
 		b.c.table.Heard(p.Host, p.Name)
 		if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
 			t.Fatal(err)
 		}
-		return datapath.WireGuardPeer{Key: key, Endpoint: p.Cipher.Endpoint}
+		return datapath.WireGuardPeer{Key: key, Endpoint: p.Encryption.Endpoint}
 	}
 	host(1, 1, 42)
 	one := host(1, 2, 43)
@@ -118,7 +118,7 @@ func TestWireGuardPeersAreHostsOfEncryptedNetworks(t *testing.T) {
 func TestTunnelAddressMustMatchAdvertisedKey(t *testing.T) {
 	b := newFakeHost(t)
 	p := advertise(1, 42)
-	p.Version, p.VTEP, p.Cipher = 1, datapath.Key{1}.Addr(), cluster.Cipher{Key: datapath.Key{2}, Endpoint: wireGuardEndpoint(vtep(1))}
+	p.Version, p.VTEP, p.Encryption = 1, datapath.Key{1}.Addr(), cluster.EncryptionPeer{Key: datapath.Key{2}, Endpoint: wireGuardEndpoint(vtep(1))}
 	b.c.table.Heard(p.Host, p.Name)
 	b.c.Publish(testNetwork(42), nil)
 	if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err == nil || !strings.Contains(err.Error(), "does not belong to the key") {
@@ -132,7 +132,7 @@ func wireGuardEndpoint(a netip.Addr) netip.AddrPort { return netip.AddrPortFrom(
 func newWireGuardHost(t *testing.T) (*fakeHost, record.Network) {
 	t.Helper()
 	b := newFakeHost(t)
-	b.c.c.CipherPort = 7957
+	b.c.c.WireGuardPort = 7957
 	rec := testNetwork(42)
 	rec.Options.Encrypted = record.EncryptWireGuard
 	if err := b.c.Admit(t.Context(), &rec); err != nil {
@@ -156,12 +156,12 @@ func TestWireGuardFailureIsReportedUntilFixed(t *testing.T) {
 			lines++
 		}
 	}
-	if list := b.c.Status().Troubles; lines != 1 || len(list) != 1 || !strings.Contains(list[0].Reason, "no buffer space") {
+	if list := b.c.Status().Warnings; lines != 1 || len(list) != 1 || !strings.Contains(list[0].Reason, "no buffer space") {
 		t.Errorf("%d lines, troubles %+v", lines, list)
 	}
 	b.encryptErr = nil
 	b.c.syncEncryption(t.Context())
-	if list := b.c.Status().Troubles; len(list) > 0 {
+	if list := b.c.Status().Warnings; len(list) > 0 {
 		t.Errorf("troubles %+v", list)
 	}
 	b.c.Withdraw(rec)
@@ -176,7 +176,7 @@ func TestWireGuardPeersAreRemovedWithoutSecret(t *testing.T) {
 	b, _ := newWireGuardHost(t)
 	p := advertise(1, 42)
 	p.Version, p.Port, p.Subnets, p.MTU = 1, datapath.EncryptedPort, b.c.table.Own()[0].Subnets, 1350
-	p.VTEP, p.Cipher = datapath.Key{1}.Addr(), cluster.Cipher{Key: datapath.Key{1}, Endpoint: wireGuardEndpoint(vtep(1))}
+	p.VTEP, p.Encryption = datapath.Key{1}.Addr(), cluster.EncryptionPeer{Key: datapath.Key{1}, Endpoint: wireGuardEndpoint(vtep(1))}
 	b.c.table.Heard(p.Host, p.Name)
 	if _, err := b.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
 		t.Fatal(err)
@@ -188,8 +188,8 @@ func TestWireGuardPeersAreRemovedWithoutSecret(t *testing.T) {
 		b.c.c.Authentic = func(JoinConfig) error { return c.authentic }
 		b.c.syncEncryption(t.Context())
 		last := b.wireGuardConfigs[len(b.wireGuardConfigs)-1]
-		if len(last.Peers) != c.peers || last.Port == 0 || (len(b.c.Status().Troubles) == 0) != (c.authentic == nil) {
-			t.Errorf("%v: peers %v, troubles %+v", c.authentic, last.Peers, b.c.Status().Troubles)
+		if len(last.Peers) != c.peers || last.Port == 0 || (len(b.c.Status().Warnings) == 0) != (c.authentic == nil) {
+			t.Errorf("%v: peers %v, troubles %+v", c.authentic, last.Peers, b.c.Status().Warnings)
 		}
 	}
 }

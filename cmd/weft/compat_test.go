@@ -48,8 +48,8 @@ func TestCompatibleRecordsKeepReleasedFields(t *testing.T) {
 	for kind, v := range map[string]any{
 		"network": record.Network{}, "endpoint": record.Endpoint{}, "history": history.Tenure{}, "ipam/lease": leases.Record{},
 		"identity file": ipam.HostIdentity{},
-		"host/machine":  daemon.MachineRecord{}, "published": record.Remembered{}, "instance lock": daemon.LockClaim{},
-		"kept-ports":        record.KeptPorts{},
+		"host/machine":  daemon.MachineRecord{}, "published": record.SavedPorts{}, "instance lock": daemon.LockClaim{},
+		"kept-ports":        record.RemovedNetworkPorts{},
 		"etcd overlay/part": cluster.Advertisement{},
 	} {
 		compattest.Stored(t, kind, v)

@@ -122,13 +122,13 @@ func exampleStatus() hoststatus.Host {
 func TestStatusFailsIfTwoHostsShareAnID(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "s")
 	doc := hoststatus.Host{Version: "1.0", Phase: "serving", Now: at.Add(3 * time.Minute)}
-	doc.Cluster.Troubles = []cluster.Trouble{{Peer: "hosts a at 192.0.2.1 and a at 192.0.2.2", Reason: "they have one ID", Since: at}}
+	doc.Cluster.Warnings = []cluster.Warning{{Peer: "hosts a at 192.0.2.1 and a at 192.0.2.2", Reason: "they have one ID", Since: at}}
 	serveStatus(t, socket, doc)
 	if code, out, errs := weft(t, "status", "--socket", socket); code != 0 || !strings.Contains(out, "a at 192.0.2.2") {
 		t.Errorf("another trouble: exit %d, %s%s", code, out, errs)
 	}
 	socket += "2"
-	doc.Cluster.Troubles[0].Duplicate = true
+	doc.Cluster.Warnings[0].Duplicate = true
 	serveStatus(t, socket, doc)
 	code, out, errs := weft(t, "status", "--socket", socket)
 	if code != 1 || !strings.Contains(out, "a at 192.0.2.2") || !strings.Contains(errs, "two hosts have one ID") {

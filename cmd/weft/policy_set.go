@@ -50,7 +50,7 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	notes := emptyGroupsNote(empty) + openedNote(was, n.Policy) + egressPolicyNote(was, text, n.Policy) + engineEgressNote(n) + ingressNote(n)
 	if socket, err := find(); err == nil {
 		h, _ := p.fetchStatus(ctx, socket) // The policy is already set, so if the status request fails, only the note is omitted.
-		notes += closedPortsNote(h.KeptPorts, n.ID) + restartNote(n, h.Endpoints) + otherHostsNote(n, was)
+		notes += closedPortsNote(h.RemovedNetworkPorts, n.ID) + restartNote(n, h.Endpoints) + otherHostsNote(n, was)
 	}
 	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: policy updated\n%s\n%s\n%s",
 		n.Title(), notes, compose.PolicyReason, compose.PolicyOptions(now))
@@ -70,7 +70,7 @@ func openedNote(was, now string) string {
 
 // closedPortsNote returns a note for each container whose ports from `weft publish` are not yet reopened on a network.
 // Ports are reopened by container name, and the plugin is sure of a name only when the container starts.
-func closedPortsNote(saved []status.KeptPorts, network string) (notes string) {
+func closedPortsNote(saved []status.RemovedNetworkPorts, network string) (notes string) {
 	for _, k := range saved {
 		if k.Network == network && k.LostPolicy == "" {
 			restart := remedy.Restart(k.Container)

@@ -92,7 +92,7 @@ func TestPolicySetNotesClosedPortsOnRecreatedNetwork(t *testing.T) {
 	if err := admin.Post(t.Context(), x.AdminSocket(), admin.PathPublish, request, &answer); err != nil {
 		t.Fatal(err)
 	}
-	if !answer.Remembered || answer.NeedsSubnet.IsValid() {
+	if !answer.SavedPorts || answer.NeedsSubnet.IsValid() {
 		t.Errorf("the answer to weft publish: %+v", answer)
 	}
 	says("policy updated", "policy", "set", servetest.HexID("shop"), file)

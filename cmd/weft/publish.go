@@ -40,7 +40,7 @@ back whenever a container with this name starts on the network. Otherwise they e
 		}
 		until := "The ports close when the container stops: Docker does not tell the plugin its name. To keep them,\n" +
 			"use Docker 29 and weft's IPAM; or run `weft install --docker-socket`,\n" + remedy.SocketRisk + "."
-		if a.Remembered {
+		if a.SavedPorts {
 			until = fmt.Sprintf("The ports reopen whenever a container named %s starts on the network, until `weft unpublish`.", container.Name)
 		}
 		if a.NeedsSubnet.IsValid() {
@@ -112,8 +112,8 @@ published. The container may be stopped or removed. Ports of docker run -p are p
 			return err
 		}
 		container, err := findContainer(e, words[0])
-		hasSavedPorts := slices.ContainsFunc(h.Networks, func(n status.Network) bool { return n.Remembered[words[0]] != nil }) ||
-			slices.ContainsFunc(h.KeptPorts, func(k status.KeptPorts) bool { return k.Container == words[0] })
+		hasSavedPorts := slices.ContainsFunc(h.Networks, func(n status.Network) bool { return n.SavedPorts[words[0]] != nil }) ||
+			slices.ContainsFunc(h.RemovedNetworkPorts, func(k status.RemovedNetworkPorts) bool { return k.Container == words[0] })
 		if hasSavedPorts && container.Name != words[0] { // The argument names a removed container, not a Compose service of the same name.
 			container, err = engine.Container{Name: words[0]}, nil
 		}

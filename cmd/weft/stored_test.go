@@ -387,8 +387,8 @@ func (h *storedHost) checkReinstalled(t *testing.T) {
 	h.start(t)
 	h.AwaitServing(t)
 	now := statusOf(t, h.Plugin)
-	if len(now.KeptPorts) != 1 || now.KeptPorts[0].LostPolicy == "" {
-		t.Errorf("%s: want ports that stay closed, got %+v", h.name, now.KeptPorts)
+	if len(now.RemovedNetworkPorts) != 1 || now.RemovedNetworkPorts[0].LostPolicy == "" {
+		t.Errorf("%s: want ports that stay closed, got %+v", h.name, now.RemovedNetworkPorts)
 	}
 	if !slices.ContainsFunc(now.Networks, func(n status.Network) bool { return n.LostPolicy != "" }) {
 		t.Errorf("%s: no network lacks its policy", h.name)
@@ -465,7 +465,7 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(status.Endpoint{}, "Container", "State", "Refused"),
 		cmpopts.IgnoreFields(poolstatus.Pool{}, "DHCP", "Resting", "Stranded"),
 		cmpopts.IgnoreFields(poolstatus.Pool{}, "OtherBlocks", "PreviousOnly"), // They depend on which hosts have exchanged maps so far.
-		cmpopts.IgnoreFields(poolstatus.Server{}, "Trouble"),                   // The address server is unreachable in this test.
+		cmpopts.IgnoreFields(poolstatus.Server{}, "Warning"),                   // The address server is unreachable in this test.
 		// Releases up to 1.0.0 do not report it.
 		cmpopts.IgnoreFields(status.Endpoint{}, "PublishedFor"),
 

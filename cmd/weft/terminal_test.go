@@ -90,7 +90,7 @@ func newHomeLab() *homeLab {
 	for _, n := range l.Pools[0].Names {
 		dhcp.Leases = append(dhcp.Leases, leases.LeaseStatus{Address: n.Address, Name: n.Name, MAC: n.MAC, Expires: at.Add(11 * time.Hour)})
 	}
-	dhcp.Leases[1].Trouble, dhcp.Leases[1].Refused = "refused: the server has given the address to another client", true
+	dhcp.Leases[1].LastError, dhcp.Leases[1].Refused = "refused: the server has given the address to another client", true
 	l.Pools[0].DHCP = dhcp
 	l.Cluster.Peers = []cluster.Peer{{Name: "nas", VTEP: netip.MustParseAddr("192.168.178.3")}}
 	return l

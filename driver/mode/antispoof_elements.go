@@ -42,9 +42,9 @@ func antispoofElements(n record.Network, e record.Endpoint) []datapath.Element {
 	return list
 }
 
-// Station returns the MAC and IP addresses that the endpoint may send from, or the zero value if it may send from any
+// SourceAddrs returns the MAC and IP addresses that the endpoint may send from, or the zero value if it may send from any
 // address.
-func Station(n record.Network, e record.Endpoint) datapath.InterfaceAddrs {
+func SourceAddrs(n record.Network, e record.Endpoint) datapath.InterfaceAddrs {
 	if !Checked(n, e) {
 		return datapath.InterfaceAddrs{}
 	}

@@ -154,7 +154,7 @@ func (b Bridge) Network(n record.Network) datapath.State {
 		s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetSwitched, Link: br})
 	}
 	s.Elements = append(s.Elements, dnsElements(n, br)...)
-	s.Shortcuts = fastPathNetwork(n)
+	s.FastPaths = fastPathNetwork(n)
 	s.Elements = append(s.Elements, hostFirewallElements(n, br)...)
 	if n.Options.Via.Set() {
 		s.Add(viaNetwork(n, br))
@@ -203,7 +203,7 @@ func (b Bridge) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	}
 	s.Elements = append(s.Elements, antispoofElements(n, e)...)
 	s.Elements = append(s.Elements, noDefaultRouteElements(n, e)...)
-	s.Shortcuts = fastPathEndpoint(n, e)
+	s.FastPaths = fastPathEndpoint(n, e)
 	s.Add(Published(e.Ports, n.Options.Trusted))
 	s.Add(rates(n, e, s.Veths[0]))
 	if n.Options.Via.Set() {
@@ -221,7 +221,7 @@ func hostPrefix(a netip.Addr) netip.Prefix { return netip.PrefixFrom(a, a.BitLen
 // Attach implements Backend.
 func (Bridge) Attach(n record.Network, e record.Endpoint) Attachment {
 	at := Attachment{Link: record.PeerEnd(e.ID), Prefix: n.Options.Prefix}
-	if e.WayOut { // any route would loop the egress gateway's own packets back to itself
+	if e.EgressGateway { // any route would loop the egress gateway's own packets back to itself
 		at.NoGateway = true
 		return at
 	}

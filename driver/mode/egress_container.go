@@ -68,7 +68,7 @@ func viaNetwork(n record.Network, br string) datapath.State {
 // entry makes the route work at once, even if another container had the address before.
 func viaEndpoint(n record.Network, e record.Endpoint, br string) datapath.State {
 	s := datapath.State{SourceMarks: publishesIPv4Port(e)}
-	if !e.WayOut {
+	if !e.EgressGateway {
 		return s
 	}
 	for _, a := range e.Addrs {
@@ -82,7 +82,7 @@ func viaEndpoint(n record.Network, e record.Endpoint, br string) datapath.State 
 // allowedSources returns the source addresses that an endpoint may use besides its own. An egress gateway may use any,
 // because it forwards replies from anywhere.
 func allowedSources(e record.Endpoint) []netip.Prefix {
-	if e.WayOut {
+	if e.EgressGateway {
 		return []netip.Prefix{record.IPv4.All(), record.IPv6.All()}
 	}
 	return e.Sender.Addrs

@@ -52,5 +52,5 @@ func fastPathEndpoint(n record.Network, e record.Endpoint) []datapath.FastPath {
 		return nil
 	}
 	name, link := record.BridgeName(n.ID), record.HostEnd(e.ID)
-	return []datapath.FastPath{{Tunnel: name, Link: link, Own: Station(n, e)}, {Tunnel: name, Link: link, MAC: e.MAC}}
+	return []datapath.FastPath{{Tunnel: name, Link: link, Own: SourceAddrs(n, e)}, {Tunnel: name, Link: link, MAC: e.MAC}}
 }

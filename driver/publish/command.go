@@ -23,8 +23,8 @@ type Answer struct {
 	// Ports are the mappings that were added or removed. For gateway mode routed, they are the container's address
 	// and port.
 	Ports []string
-	// Remembered is set if the ports are saved: they are published again when a container with the same name starts.
-	Remembered bool `json:",omitempty"`
+	// SavedPorts is set if the ports are saved: they are published again when a container with the same name starts.
+	SavedPorts bool `json:"Remembered,omitempty"`
 	// NeedsSubnet is the network's subnet, unless the user is known to have set it. The ports then end with the network.
 	NeedsSubnet netip.Prefix `json:",omitzero"`
 	// Missing lists the addresses at which the container has ports, and which the host does not have.

@@ -17,8 +17,8 @@ func overlap(a, b record.Mapping) bool {
 		a.HostPort <= b.HostPort+b.More && b.HostPort <= a.HostPort+a.More && (covers(a.HostIP, b.HostIP) || covers(b.HostIP, a.HostIP))
 }
 
-// CheckRemembered returns an error if a mapping requests a host port that is saved for the container named owner.
-func CheckRemembered(requested, saved []record.Mapping, owner string) error {
+// CheckSavedPorts returns an error if a mapping requests a host port that is saved for the container named owner.
+func CheckSavedPorts(requested, saved []record.Mapping, owner string) error {
 	for _, m := range requested {
 		if i := slices.IndexFunc(saved, func(o record.Mapping) bool { return overlap(m, o) }); i >= 0 {
 			return fmt.Errorf("publish %s: the host port is remembered for %s; choose another, or run weft unpublish %[2]s %s first", m, owner, saved[i])

@@ -49,16 +49,16 @@ func span(first, last uint16) string {
 	return fmt.Sprintf("%d-%d", first, last)
 }
 
-// RememberedPrefix starts the key of a network's [Remembered] record. The network's ID follows.
-const RememberedPrefix = "published/"
+// SavedPortsPrefix starts the key of a network's [SavedPorts] record. The network's ID follows.
+const SavedPortsPrefix = "published/"
 
-// KeptPortsPrefix starts the keys of the saved ports of removed networks. The network's ID, the time of its
+// RemovedNetworkPortsPrefix starts the keys of the saved ports of removed networks. The network's ID, the time of its
 // creation and the container's name follow, with slashes between them.
-const KeptPortsPrefix = "kept-ports/"
+const RemovedNetworkPortsPrefix = "kept-ports/"
 
-// Remembered has a network's saved ports, which containers get again when they start. It is a record of its own, which
+// SavedPorts has a network's saved ports, which containers get again when they start. It is a record of its own, which
 // releases without `weft publish` ignore.
-type Remembered struct {
+type SavedPorts struct {
 	Version int
 	Ports   map[string][]Mapping // the saved mappings by container name
 }
@@ -78,9 +78,9 @@ func (o Options) Exposure() Exposure {
 	return e
 }
 
-// KeptPorts is the record of the ports that a removed network had saved for a container name. Without a name and
+// RemovedNetworkPorts is the record of the ports that a removed network had saved for a container name. Without a name and
 // ports, it only notes that the network had a policy from `weft policy set`.
-type KeptPorts struct {
+type RemovedNetworkPorts struct {
 	Version  int
 	Name     string // the container's name
 	Ports    []Mapping

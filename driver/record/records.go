@@ -144,8 +144,8 @@ type Endpoint struct {
 	// Groups are the container's policy groups, sorted: its own, or else the network's default or the result of
 	// policy.ReturningGroups.
 	Groups []string `json:",omitempty"`
-	// WayOut is set if this container is the network's egress gateway: see Options.Via.
-	WayOut bool `json:",omitempty"`
+	// EgressGateway is set if this container is the network's egress gateway: see Options.Via.
+	EgressGateway bool `json:"WayOut,omitempty"`
 	// NoDefaultRoute is set from Join to Leave if the container got no default route, because the policy let nothing
 	// leave at that time.
 	NoDefaultRoute bool `json:",omitempty"`
@@ -259,14 +259,14 @@ func (n Network) Hop(f Family) netip.Addr {
 	return n.Hop6
 }
 
-// WayOutKey is among the Exclusive names of an egress gateway's endpoint, so that a network has at most one gateway.
-const WayOutKey = "way out"
+// EgressGatewayKey is among the Exclusive names of an egress gateway's endpoint, so that a network has at most one gateway.
+const EgressGatewayKey = "way out"
 
 // Exclusive returns the names and addresses that no two endpoints of a network may share.
 func (e Endpoint) Exclusive() []string {
 	list := []string{HostEnd(e.ID)}
-	if e.WayOut {
-		list = append(list, WayOutKey)
+	if e.EgressGateway {
+		list = append(list, EgressGatewayKey)
 	}
 	if e.MAC != (datapath.MAC{}) {
 		list = append(list, e.MAC.String())

@@ -140,8 +140,8 @@ func Elsewhere(elements []datapath.Element) (list []Port) {
 	return slices.Compact(list) // a container appears once for each of its load-balancing slots
 }
 
-// Remembered returns a network's saved ports as users write them.
-func Remembered(ports map[string][]record.Mapping) map[string][]string {
+// SavedPorts returns a network's saved ports as users write them.
+func SavedPorts(ports map[string][]record.Mapping) map[string][]string {
 	if len(ports) == 0 {
 		return nil
 	}
@@ -167,14 +167,14 @@ func (n *Network) Check(t mode.Traits, f datapath.LinkFacts, exists bool) {
 	}
 }
 
-// CheckWayOut sets WayOutMissing if endpoints are up but the network's egress gateway is not.
-func (n *Network) CheckWayOut(list []Endpoint) {
-	n.WayOutMissing = n.Options["egress"] != "" && slices.ContainsFunc(list, func(e Endpoint) bool { return e.State == "up" }) &&
-		!slices.ContainsFunc(list, func(e Endpoint) bool { return e.State == "up" && e.WayOut })
+// CheckEgressGateway sets EgressGatewayMissing if endpoints are up but the network's egress gateway is not.
+func (n *Network) CheckEgressGateway(list []Endpoint) {
+	n.EgressGatewayMissing = n.Options["egress"] != "" && slices.ContainsFunc(list, func(e Endpoint) bool { return e.State == "up" }) &&
+		!slices.ContainsFunc(list, func(e Endpoint) bool { return e.State == "up" && e.EgressGateway })
 }
 
-// WayOutRemedy returns what to do if the network's egress gateway is missing.
-func (n Network) WayOutRemedy() string {
+// EgressGatewayRemedy returns what to do if the network's egress gateway is missing.
+func (n Network) EgressGatewayRemedy() string {
 	if group, ok := strings.CutPrefix(n.Options["egress"], "group:"); ok {
 		return "start that container, or connect it with --driver-opt group=" + group
 	}
@@ -187,7 +187,7 @@ func OfEndpoint(e record.Endpoint, link string, lost bool) Endpoint {
 	s := Endpoint{
 		ID: e.ID, Network: e.Network, Link: link, Addrs: slices.Clone(e.Addrs), MAC: e.MAC,
 		State: "up", Gateway: e.Programmed, Ports: []Port{}, Created: e.Created,
-		MTU: e.MTU, LeftOut: slices.Clone(e.LeftOut), Rates: e.Rates.String(), WayOut: e.WayOut,
+		MTU: e.MTU, LeftOut: slices.Clone(e.LeftOut), Rates: e.Rates.String(), EgressGateway: e.EgressGateway,
 		AllowedAddrs: slices.Clone(e.Sender.Addrs),
 	}
 	s.Groups, s.FormerGroups = policy.SplitFormer(e.Groups)

@@ -21,8 +21,8 @@ type Status struct {
 	// Unclaimed has the kernel objects that carry weft's mark and are in no record, as a user
 	// would type them. weft leaves them unchanged.
 	Unclaimed []string `json:"unclaimed"`
-	// KeptPorts has the ports of `weft publish` that removed networks had saved.
-	KeptPorts []KeptPorts `json:"keptPorts,omitempty"`
+	// RemovedNetworkPorts has the ports of `weft publish` that removed networks had saved.
+	RemovedNetworkPorts []RemovedNetworkPorts `json:"keptPorts,omitempty"`
 	// RemovedPolicies has the policies of `weft policy set` that ended with their networks, if their names are known.
 	RemovedPolicies []RemovedPolicy `json:"removedPolicies,omitempty"`
 }
@@ -35,9 +35,9 @@ type RemovedPolicy struct {
 	InEffectOn []string `json:"inEffectOn,omitempty"`
 }
 
-// KeptPorts are the ports that a removed network had saved for a container's name. They return when a container with
+// RemovedNetworkPorts are the ports that a removed network had saved for a container's name. They return when a container with
 // the name starts on that network, created again with the same fixed subnet and no more open than before.
-type KeptPorts struct {
+type RemovedNetworkPorts struct {
 	Container string         `json:"container"`
 	Ports     []string       `json:"ports"`
 	Subnets   []netip.Prefix `json:"subnets"`
@@ -52,8 +52,8 @@ type KeptPorts struct {
 	LostPolicyOf string `json:"lostPolicyOf,omitempty"`
 }
 
-// WithheldPort is a blocked port: a port of `weft publish` that stays closed, because it might admit further clients.
-type WithheldPort struct {
+// BlockedPort is a blocked port: a port of `weft publish` that stays closed, because it might admit further clients.
+type BlockedPort struct {
 	Port   string `json:"port"` // as written after -p
 	Reason string `json:"reason"`
 }
@@ -82,8 +82,8 @@ type Network struct {
 	// has several entries.
 	Ports   []Port    `json:"ports,omitempty"`
 	Created time.Time `json:"created"`
-	// Remembered has the saved ports of `weft publish` that containers get when they start, by container name.
-	Remembered map[string][]string `json:"remembered,omitempty"`
+	// SavedPorts has the saved ports of `weft publish` that containers get when they start, by container name.
+	SavedPorts map[string][]string `json:"remembered,omitempty"`
 	// PolicyByCommand is set if the policy comes from `weft policy set`, and not from the network's options.
 	PolicyByCommand bool `json:"policyByCommand,omitempty"`
 	// LostPolicy is the policy that `weft policy set` had given a removed network with the same subnet and parent. It
@@ -94,8 +94,8 @@ type Network struct {
 	LostPolicyOf string `json:"lostPolicyOf,omitempty"`
 	// Unchecked is set if containers may send from any address because the network is older than anti-spoofing.
 	Unchecked bool `json:"unchecked,omitempty"`
-	// WayOutMissing is set if containers run on the network, but its egress gateway container does not.
-	WayOutMissing bool `json:"wayOutMissing,omitempty"`
+	// EgressGatewayMissing is set if containers run on the network, but its egress gateway container does not.
+	EgressGatewayMissing bool `json:"wayOutMissing,omitempty"`
 	// EmptyGroups lists the groups that the policy names and no container has. They may be misspelled.
 	EmptyGroups []string `json:"emptyGroups,omitempty"`
 	// SharedGroups is set in mode routed if the groups hold across the hosts of a cluster.
@@ -148,8 +148,8 @@ type Endpoint struct {
 	ClosedPorts []string `json:"closedPorts,omitempty"`
 	// PublishedFor is the container name under which the ports of `weft publish` are saved.
 	PublishedFor string `json:"publishedFor,omitempty"`
-	// WithheldPorts has the ports of `weft publish` that stay closed on this network.
-	WithheldPorts []WithheldPort `json:"withheldPorts,omitempty"`
+	// BlockedPorts has the ports of `weft publish` that stay closed on this network.
+	BlockedPorts []BlockedPort `json:"withheldPorts,omitempty"`
 	// MTU and Routes come from the DHCP or address server, as far as weft applies them. LeftOut has the
 	// settings that it does not apply, with the reasons.
 	MTU     int      `json:"mtu,omitempty"`
@@ -164,8 +164,8 @@ type Endpoint struct {
 	DNSAfterRestart string `json:"dnsAfterRestart,omitempty"`
 	// AllowedAddrs are the IP addresses and subnets of the option allowed_addresses.
 	AllowedAddrs []netip.Prefix `json:"allowedAddresses,omitempty"`
-	// WayOut is set if this container is the network's egress gateway.
-	WayOut bool `json:"wayOut,omitempty"`
+	// EgressGateway is set if this container is the network's egress gateway.
+	EgressGateway bool `json:"wayOut,omitempty"`
 	// PrivateOnly is set if the container reaches only private addresses through this network, because it is behind the
 	// egress gateway of another one.
 	PrivateOnly bool `json:"privateOnly,omitempty"`

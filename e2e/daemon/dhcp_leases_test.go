@@ -43,7 +43,7 @@ func TestStatusFollowsReconfiguredDHCPServer(t *testing.T) {
 	server.Change(func(c *dhcptest.Config) { c.MTU, c.DNS = 1300, []netip.Addr{netip.MustParseAddr("10.77.0.9")} })
 	l.await("new options", func(s leases.Status) bool {
 		lease := s.Leases[0].Lease
-		return lease.MTU == 1300 && len(lease.DNS) == 1 && s.Leases[0].Trouble == ""
+		return lease.MTU == 1300 && len(lease.DNS) == 1 && s.Leases[0].LastError == ""
 	})
 
 	const warning = "was not extended"
@@ -52,7 +52,7 @@ func TestStatusFollowsReconfiguredDHCPServer(t *testing.T) {
 	l.config.First, l.config.Last = netip.MustParseAddr("10.77.0.200"), netip.MustParseAddr("10.77.0.220")
 	dhcptest.Start(t, dhcptest.Kea, l.router, l.config)
 	s := l.await("refused", func(s leases.Status) bool {
-		return s.Counts.Refused >= 3 && strings.HasPrefix(s.Leases[0].Trouble, "refused: ")
+		return s.Counts.Refused >= 3 && strings.HasPrefix(s.Leases[0].LastError, "refused: ")
 	})
 	if len(s.Leases) != 1 || s.Leases[0].Address != first(web) {
 		t.Errorf("%s: %+v", web, s)
@@ -119,7 +119,7 @@ func TestSecondDHCPServerTakesOverLease(t *testing.T) {
 	granted := l.leases().Leases[0].Lease.Server.String()
 	servers[granted].Stop()
 	s := l.await("taken over", func(s leases.Status) bool { return s.Leases[0].Lease.Server.String() != granted })
-	if now := s.Leases[0]; now.Address != first(web) || now.Trouble != "" || s.Counts.Extended == 0 {
+	if now := s.Leases[0]; now.Address != first(web) || now.LastError != "" || s.Counts.Extended == 0 {
 		t.Errorf("%s of %s: %+v", web, granted, s)
 	}
 }
@@ -135,10 +135,10 @@ func TestLeaseIsRenewedAfterParentIsRecreated(t *testing.T) {
 	web := l.leased(id, "web")
 	l.host.Exec("ip", "link", "delete", "lan0")
 	l.await("no link", func(s leases.Status) bool {
-		return s.Counts.Silent > 0 && strings.Contains(s.Leases[0].Trouble, "no such link")
+		return s.Counts.Silent > 0 && strings.Contains(s.Leases[0].LastError, "no such link")
 	})
 	l.plug("port0")
-	s := l.await("extended again", func(s leases.Status) bool { return s.Counts.Extended >= 2 && s.Leases[0].Trouble == "" })
+	s := l.await("extended again", func(s leases.Status) bool { return s.Counts.Extended >= 2 && s.Leases[0].LastError == "" })
 	if s.Leases[0].Address != first(web) {
 		t.Errorf("%s: %+v", web, s)
 	}

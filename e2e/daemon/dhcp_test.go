@@ -332,11 +332,11 @@ func TestDHCPRecoversFromServerOutages(t *testing.T) {
 	l.want("its router", l.gateway(id), "10.77.0.1/24")
 	l.await("extended", func(s leases.Status) bool { return s.Counts.Extended >= 2 })
 	server.Stop()
-	l.await("nobody there", func(s leases.Status) bool { return s.Counts.Silent > 0 && s.Leases[0].Trouble != "" })
+	l.await("nobody there", func(s leases.Status) bool { return s.Counts.Silent > 0 && s.Leases[0].LastError != "" })
 	l.restart()
 	l.await("the lease ends", func(s leases.Status) bool { return s.Counts.Expired == 1 && len(s.Leases) == 1 })
 	server.Resume()
-	l.await("the server is back", func(s leases.Status) bool { return s.Leases[0].Trouble == "" })
+	l.await("the server is back", func(s leases.Status) bool { return s.Leases[0].LastError == "" })
 	l.release(id, web)
 	l.want("recreated", l.request(id, "", "web"), web)
 }

@@ -152,7 +152,7 @@ func TestDeadHostCausesOneFindingOnEachOtherHost(t *testing.T) {
 	all[1].AwaitLog(t, "removed the forwarding entries")
 	want := regexp.MustCompile(`^weft_findings\{code="host-unreachable".*\} 1\nweft_peer_unreachable\{peer=".+",` + id[1] + `\} 1\n$`)
 	for _, h := range all[:2] {
-		waittest.Until(t, "the dead host is missed as a configured peer", func() bool { return len(statusOf(t, h.Plugin).Cluster.Troubles) > 0 })
+		waittest.Until(t, "the dead host is missed as a configured peer", func() bool { return len(statusOf(t, h.Plugin).Cluster.Warnings) > 0 })
 		waittest.For(t, fmt.Sprintf("host %d has one finding, about the dead host", h.n), func() error {
 			lines := regexp.MustCompile(`(?m)^weft_(findings|peer_unreachable)\{.*\n`).FindAllString(scrape(h), -1)
 			if got := strings.Join(lines, ""); !want.MatchString(got) {

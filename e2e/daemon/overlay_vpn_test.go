@@ -114,7 +114,7 @@ func (s *vpnSite) awaitTraffic(when string) {
 func (s *vpnSite) awaitAdvice() {
 	s.t.Helper()
 	waittest.Until(s.t, "the advice to start the VPN or its link", func() bool {
-		for _, trouble := range statusOf(s.t, s.hosts[0].Plugin).Cluster.Troubles {
+		for _, trouble := range statusOf(s.t, s.hosts[0].Plugin).Cluster.Warnings {
 			if strings.HasPrefix(trouble.Remedy, "start the VPN") || strings.Contains(trouble.Remedy, "ip link set vpn0 up") {
 				return true
 			}
@@ -192,7 +192,7 @@ func TestPlainOverlayLeavesItsVPNForNamedUnderlay(t *testing.T) {
 	s := newVPNSite(t, "")
 	s.hosts[0].ns.Exec("ip", "link", "del", "vpn0")
 	waittest.Until(t, "the advice names lan0", func() bool {
-		troubles := statusOf(t, s.hosts[0].Plugin).Cluster.Troubles
+		troubles := statusOf(t, s.hosts[0].Plugin).Cluster.Warnings
 		return len(troubles) > 0 && strings.Contains(troubles[0].Remedy, "`weft set UNDERLAY=lan0`")
 	})
 	s.stopPlugins()

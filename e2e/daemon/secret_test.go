@@ -170,7 +170,7 @@ func TestSecretRotationLosesNoTraffic(t *testing.T) {
 
 	three.begin() // Host 3 knows only the old password.
 	waittest.For(t, "the host that was down says why it hears nobody", func() error {
-		if cluster := statusOf(t, three.Plugin).Cluster; !strings.Contains(fmt.Sprint(cluster.Troubles), "another password") {
+		if cluster := statusOf(t, three.Plugin).Cluster; !strings.Contains(fmt.Sprint(cluster.Warnings), "another password") {
 			return fmt.Errorf("it says %+v", cluster)
 		}
 		return nil
@@ -183,7 +183,7 @@ func TestSecretRotationLosesNoTraffic(t *testing.T) {
 	waittest.Until(t, "what was made while the password was wrong is told later", func() bool { return one.knows(mac) })
 	for _, h := range hosts {
 		waittest.For(t, fmt.Sprintf("host %d has no troubles", h.n), func() error {
-			if troubles := statusOf(t, h.Plugin).Cluster.Troubles; len(troubles) > 0 {
+			if troubles := statusOf(t, h.Plugin).Cluster.Warnings; len(troubles) > 0 {
 				return fmt.Errorf("it has %v", troubles)
 			}
 			return nil

@@ -8,9 +8,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Cipher is the WireGuard or IPsec peer configuration that a host advertises: its public key, and the underlay address
+// EncryptionPeer is the WireGuard or IPsec peer configuration that a host advertises: its public key, and the underlay address
 // and UDP port at which it receives encrypted packets. It is zero for an unencrypted network.
-type Cipher struct {
+type EncryptionPeer struct {
 	Key      datapath.Key   `json:"key"`
 	Endpoint netip.AddrPort `json:"endpoint"` // the port is 0 for IPsec, which has none
 	// Epoch is the host's ephemeral public key for IPsec; Key is the static one. Epoch is zero for WireGuard.
@@ -18,34 +18,34 @@ type Cipher struct {
 }
 
 // IPsec reports whether c belongs to a network with encrypted=ipsec.
-func (c Cipher) IPsec() bool { return c.Epoch != datapath.Key{} }
+func (c EncryptionPeer) IPsec() bool { return c.Epoch != datapath.Key{} }
 
-// checkCipher rejects an invalid endpoint, and a tunnel address that is not derived from the key. With such an
+// checkEncryption rejects an invalid endpoint, and a tunnel address that is not derived from the key. With such an
 // address, a host could receive another host's traffic.
-func (p Advertisement) checkCipher() error {
-	switch e := p.Cipher.Endpoint; {
-	case p.Cipher == (Cipher{}):
+func (p Advertisement) checkEncryption() error {
+	switch e := p.Encryption.Endpoint; {
+	case p.Encryption == (EncryptionPeer{}):
 		return nil
-	case p.VTEP != p.Cipher.Key.Addr():
-		return fmt.Errorf("advertisement of %s: %s does not belong to the key %s", p.Host, p.VTEP, p.Cipher.Key)
-	case p.Cipher.IPsec() && e.Port() != 0, !validEndpoint(p.Cipher.at()):
+	case p.VTEP != p.Encryption.Key.Addr():
+		return fmt.Errorf("advertisement of %s: %s does not belong to the key %s", p.Host, p.VTEP, p.Encryption.Key)
+	case p.Encryption.IPsec() && e.Port() != 0, !validEndpoint(p.Encryption.at()):
 		return fmt.Errorf("advertisement of %s: %s is not a valid endpoint for encrypted packets", p.Host, e)
 	}
 	return nil
 }
 
 func (p Advertisement) encryption() string {
-	if p.Cipher == (Cipher{}) {
+	if p.Encryption == (EncryptionPeer{}) {
 		return "none"
 	}
-	if p.Cipher.IPsec() {
+	if p.Encryption.IPsec() {
 		return "ipsec"
 	}
 	return "wireguard"
 }
 
 // at returns c.Endpoint for validation. IPsec has no port, so a placeholder port is filled in.
-func (c Cipher) at() netip.AddrPort {
+func (c EncryptionPeer) at() netip.AddrPort {
 	if c.IPsec() {
 		return netip.AddrPortFrom(c.Endpoint.Addr(), 1)
 	}
@@ -54,8 +54,8 @@ func (c Cipher) at() netip.AddrPort {
 
 // underlay returns the host's address on the underlay.
 func (p Advertisement) underlay() netip.Addr {
-	if p.Cipher != (Cipher{}) {
-		return p.Cipher.Endpoint.Addr()
+	if p.Encryption != (EncryptionPeer{}) {
+		return p.Encryption.Endpoint.Addr()
 	}
 	return p.VTEP
 }

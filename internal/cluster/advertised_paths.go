@@ -77,7 +77,7 @@ func (p Advertisement) checkWays() error {
 	w := p.Ways
 	needsEncryption := len(w.Lacks)+len(w.Relays)+len(w.Seen)+len(w.Near) > 0
 	longest := max(len(w.Lacks), len(w.Relays), len(w.Seen), len(w.Near))
-	if p.Cipher == (Cipher{}) && needsEncryption || longest > MostWays || len(w.Also) >= MostUnderlays {
+	if p.Encryption == (EncryptionPeer{}) && needsEncryption || longest > MostWays || len(w.Also) >= MostUnderlays {
 		return fmt.Errorf("advertisement of %s: too many path entries", p.Host)
 	}
 	for _, r := range w.Relays {
@@ -120,7 +120,7 @@ func (s EncryptedPeer) Endpoints() []netip.AddrPort {
 type EncryptedPeer struct {
 	Host string // the peer's host ID
 	Name string
-	Cipher
+	EncryptionPeer
 	Ways        Ways
 	Networks    []uint32 // VNIs of the encrypted networks that both hosts have
 	Unreachable bool
@@ -129,7 +129,7 @@ type EncryptedPeer struct {
 
 // Same reports whether s and o agree in everything that decides the path to the host.
 func (s EncryptedPeer) Same(o EncryptedPeer) bool {
-	return s.Cipher == o.Cipher && s.Unreachable == o.Unreachable && s.Ways.Same(o.Ways) && slices.Equal(s.Networks, o.Networks)
+	return s.EncryptionPeer == o.EncryptionPeer && s.Unreachable == o.Unreachable && s.Ways.Same(o.Ways) && slices.Equal(s.Networks, o.Networks)
 }
 
 // WireGuardPeers returns the hosts that share a WireGuard network with this one, sorted by key.
@@ -144,23 +144,23 @@ func (t *Table) encryptedPeers(ipsec bool) []EncryptedPeer {
 	all := map[datapath.Key]EncryptedPeer{}
 	for vni, o := range t.own {
 		own := o.Advertisement
-		if own.Gone || own.Cipher == (Cipher{}) || own.Cipher.IPsec() != ipsec {
+		if own.Gone || own.Encryption == (EncryptionPeer{}) || own.Encryption.IPsec() != ipsec {
 			continue
 		}
 		for id, h := range t.hosts {
 			p, ok := h.advertisements[vni]
-			if !ok || p.Gone || !own.joins(p) || p.Cipher.Key == own.Cipher.Key {
+			if !ok || p.Gone || !own.joins(p) || p.Encryption.Key == own.Encryption.Key {
 				continue
 			}
-			s, known := all[p.Cipher.Key]
+			s, known := all[p.Encryption.Key]
 			if !known || p.Version >= s.version {
 				s = EncryptedPeer{
-					Host: id, Name: h.name, Cipher: p.Cipher, Ways: p.Ways,
+					Host: id, Name: h.name, EncryptionPeer: p.Encryption, Ways: p.Ways,
 					Unreachable: !h.unreachable.IsZero(), version: p.Version, Networks: s.Networks,
 				}
 			}
 			s.Networks = append(s.Networks, vni)
-			all[p.Cipher.Key] = s
+			all[p.Encryption.Key] = s
 		}
 	}
 	list := make([]EncryptedPeer, 0, len(all))

@@ -31,9 +31,9 @@ func TestCheckRejectsInvalidPathInformation(t *testing.T) {
 		"from the host itself":      {ways: Ways{Seen: []SeenAt{{Host: 1, At: netip.MustParseAddrPort("127.0.0.1:53")}}}},
 		"from everywhere":           {ways: Ways{Seen: []SeenAt{{Host: 1, At: netip.MustParseAddrPort("255.255.255.255:53")}}}},
 	} {
-		p := Advertisement{Host: "a", VNI: 1, Version: 1, VTEP: key.Addr(), Cipher: Cipher{Key: key, Endpoint: at}, Ways: c.ways}
+		p := Advertisement{Host: "a", VNI: 1, Version: 1, VTEP: key.Addr(), Encryption: EncryptionPeer{Key: key, Endpoint: at}, Ways: c.ways}
 		if c.plain {
-			p.VTEP, p.Cipher = at.Addr(), Cipher{}
+			p.VTEP, p.Encryption = at.Addr(), EncryptionPeer{}
 		}
 		if err := p.Check(Latest(time.Now())); (err == nil) != c.ok {
 			t.Errorf("%s: %v", what, err)
@@ -59,10 +59,10 @@ func TestRelayedPairGetsAdjacentPorts(t *testing.T) {
 func TestPathInformationSurvivesForwardingByOlderHost(t *testing.T) {
 	table := NewTable("self", time.Hour)
 	p := func(host string, key byte, ways Ways) Advertisement {
-		c := Cipher{Key: datapath.Key{key}, Endpoint: netip.MustParseAddrPort("192.0.2.1:7957")}
+		c := EncryptionPeer{Key: datapath.Key{key}, Endpoint: netip.MustParseAddrPort("192.0.2.1:7957")}
 		return Advertisement{
 			Host: host, VNI: 1, Version: 1, VTEP: c.Key.Addr(), Port: 4794,
-			Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}, Cipher: c, Ways: ways,
+			Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}, Encryption: c, Ways: ways,
 		}
 	}
 	table.Set(p("self", 1, Ways{}))

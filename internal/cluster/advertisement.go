@@ -16,12 +16,12 @@ type Advertisement struct {
 	// Gone marks a withdrawal: the last Advertisement of a host that left the network.
 	Gone bool `json:"gone,omitempty"`
 	// VTEP is the host's address on the underlay, or inside the encrypted tunnels. Port is its UDP port there.
-	VTEP    netip.Addr     `json:"vtep,omitzero"`
-	Port    uint16         `json:"port,omitempty"`
-	Cipher  Cipher         `json:"cipher,omitzero"`
-	Ways    Ways           `json:"ways,omitzero"`
-	MTU     int            `json:"mtu,omitempty"` // the MTU inside containers, in bytes
-	Subnets []netip.Prefix `json:"subnets,omitempty"`
+	VTEP       netip.Addr     `json:"vtep,omitzero"`
+	Port       uint16         `json:"port,omitempty"`
+	Encryption EncryptionPeer `json:"cipher,omitzero"`
+	Ways       Ways           `json:"ways,omitzero"`
+	MTU        int            `json:"mtu,omitempty"` // the MTU inside containers, in bytes
+	Subnets    []netip.Prefix `json:"subnets,omitempty"`
 	// Ranges are the parts of Subnets from which the host allocates addresses. The list is empty if they are unknown,
 	// or if the hosts allocate from a shared space.
 	Ranges []netip.Prefix `json:"ranges,omitempty"`
@@ -65,7 +65,7 @@ func (p Advertisement) same(o Advertisement) bool {
 // sameSettings compares two advertisements without their versions and endpoints.
 func (p Advertisement) sameSettings(o Advertisement) bool {
 	return p.Host == o.Host && p.Name == o.Name && p.VNI == o.VNI && p.Gone == o.Gone && p.Fits(o) == nil &&
-		p.VTEP == o.VTEP && p.Cipher == o.Cipher && p.Ways.Same(o.Ways) &&
+		p.VTEP == o.VTEP && p.Encryption == o.Encryption && p.Ways.Same(o.Ways) &&
 		slices.Equal(p.Ranges, o.Ranges) && slices.Equal(p.Spaces, o.Spaces) && p.Policy == o.Policy
 }
 

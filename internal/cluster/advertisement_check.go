@@ -45,7 +45,7 @@ func (p Advertisement) Check(until uint64) error {
 	case len(p.Endpoints) > maxEndpoints:
 		return fmt.Errorf("advertisement of %s: %d endpoints exceed the ports of a bridge", p.Host, len(p.Endpoints))
 	}
-	if err := cmp.Or(p.checkRanges(), p.checkSpaces(), p.checkCipher(), p.checkWays(), p.checkPolicy(until)); err != nil {
+	if err := cmp.Or(p.checkRanges(), p.checkSpaces(), p.checkEncryption(), p.checkWays(), p.checkPolicy(until)); err != nil {
 		return err
 	}
 	for _, e := range p.Endpoints {

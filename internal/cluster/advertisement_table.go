@@ -176,12 +176,12 @@ func (t *Table) Peers() []Peer {
 		for _, advertisement := range byVNI(h.advertisements) {
 			if !advertisement.Gone {
 				p.VTEP, p.Networks = advertisement.underlay(), append(p.Networks, advertisement.VNI)
-				if c := advertisement.Cipher; c != (Cipher{}) && t.own[advertisement.VNI].Advertisement.encryption() == advertisement.encryption() {
+				if c := advertisement.Encryption; c != (EncryptionPeer{}) && t.own[advertisement.VNI].Advertisement.encryption() == advertisement.encryption() {
 					state := &datapath.PeerState{Key: c.Key, Endpoint: c.Endpoint}
 					if c.IPsec() {
 						p.IPsec = state
 					} else {
-						p.Cipher = state
+						p.WireGuard = state
 					}
 				}
 			}

@@ -239,7 +239,7 @@ func TestTablesConvergeDespiteLostAndDelayedReports(t *testing.T) {
 		for i, table := range w.tables {
 			for v := uint32(1); v <= networks; v++ {
 				got := table.View(v)
-				got.Conflicts, got.Stations, got.Services, got.Served = nil, nil, nil, nil
+				got.Conflicts, got.MACs, got.Services, got.Served = nil, nil, nil, nil
 				if diff := cmp.Diff(w.model(i, v), got, ips); diff != "" {
 					t.Fatalf("host %s, VNI %d: want -, got +\n%s", id(i), v, diff)
 				}
@@ -576,7 +576,7 @@ func TestViewReportsAddressAndSettingsConflicts(t *testing.T) {
 		VTEPs:     []netip.Addr{vtep(1), vtep(2)},
 		Forwards:  map[datapath.MAC]netip.Addr{mac(2): vtep(1), mac(3): vtep(2)},
 		Neighbors: map[netip.Addr]datapath.MAC{addr(1): mac(2)},
-		Stations:  map[netip.Addr]datapath.MAC{addr(1): mac(2)},
+		MACs:      map[netip.Addr]datapath.MAC{addr(1): mac(2)},
 		Services:  map[netip.Addr][]netip.Addr{},
 		Served:    map[netip.Addr]bool{},
 		Conflicts: []Conflict{

@@ -18,7 +18,7 @@ func (t *Table) UnreachableBackends(vni uint32) (list []UnreachableBackend) {
 	for _, r := range t.OfUnreachable([]uint32{vni}) {
 		v := t.View(vni)
 		for _, e := range r.Advertisement.Endpoints {
-			if _, served := v.Served[e.ipv4()]; served && v.Stations[e.ipv4()] == e.MAC {
+			if _, served := v.Served[e.ipv4()]; served && v.MACs[e.ipv4()] == e.MAC {
 				list = append(list, UnreachableBackend{e.ipv4(), e.Service, r.Unreachable})
 			}
 		}

@@ -147,7 +147,7 @@ func (t *Table) merge(k Report, heard bool) (fresh bool, err error) {
 func (p Advertisement) isAsCompleteAs(o Advertisement) bool {
 	return len(p.Ranges) >= len(o.Ranges) &&
 		len(p.Spaces) >= len(o.Spaces) &&
-		(p.Cipher != (Cipher{}) || o.Cipher == (Cipher{})) &&
+		(p.Encryption != (EncryptionPeer{}) || o.Encryption == (EncryptionPeer{})) &&
 		(!p.Ways.Empty() || o.Ways.Empty()) &&
 		(p.hasNames() || !o.hasNames()) &&
 		!p.lostPolicy(o)

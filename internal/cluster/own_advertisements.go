@@ -129,8 +129,8 @@ func (t *Table) supersede(p Advertisement) {
 	if len(p.Spaces) == 0 {
 		p.Spaces = old.Spaces
 	}
-	if p.Cipher == (Cipher{}) && p.VTEP == old.VTEP { // a host of an older release also strips the keys
-		p.Cipher = old.Cipher
+	if p.Encryption == (EncryptionPeer{}) && p.VTEP == old.VTEP { // a host of an older release also strips the keys
+		p.Encryption = old.Encryption
 	}
 	if p.Ways.Empty() {
 		p.Ways = old.Ways

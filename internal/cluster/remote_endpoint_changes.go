@@ -12,7 +12,7 @@ import (
 type Changes struct {
 	Forwards  map[datapath.MAC]netip.Addr
 	Neighbors map[netip.Addr]datapath.MAC
-	Stations  map[netip.Addr]datapath.MAC // MAC addresses of containers on all hosts; removed entries are omitted
+	MACs      map[netip.Addr]datapath.MAC // MAC addresses of containers on all hosts; removed entries are omitted
 	Groups    map[netip.Addr][]string     // policy groups by address; removed entries are omitted
 }
 
@@ -46,7 +46,7 @@ func (t *Table) Changes(vni uint32) (c Changes, ok bool) {
 	own := t.own[vni].Advertisement.VTEP
 	c = Changes{
 		Forwards: map[datapath.MAC]netip.Addr{}, Neighbors: map[netip.Addr]datapath.MAC{},
-		Stations: map[netip.Addr]datapath.MAC{}, Groups: map[netip.Addr][]string{},
+		MACs: map[netip.Addr]datapath.MAC{}, Groups: map[netip.Addr][]string{},
 	}
 	for mac := range x.changedMACs {
 		c.Forwards[mac] = netip.Addr{}
@@ -58,7 +58,7 @@ func (t *Table) Changes(vni uint32) (c Changes, ok bool) {
 		mac, there := x.macs[a]
 		c.Neighbors[a] = datapath.MAC{}
 		if there {
-			c.Stations[a] = mac
+			c.MACs[a] = mac
 		}
 		if groups := x.groups[a]; groups != nil {
 			c.Groups[a] = groups

@@ -23,8 +23,8 @@ type View struct {
 	Forwards map[datapath.MAC]netip.Addr
 	// Neighbors are the addresses of containers on other hosts.
 	Neighbors map[netip.Addr]datapath.MAC
-	// Stations maps the IP address of each container, on any host including this one, to its MAC address.
-	Stations map[netip.Addr]datapath.MAC
+	// MACs maps the IP address of each container, on any host including this one, to its MAC address.
+	MACs map[netip.Addr]datapath.MAC
 	// Services are the service addresses of the network, with the IPv4 addresses of the containers that
 	// get new connections.
 	Services map[netip.Addr][]netip.Addr
@@ -84,7 +84,7 @@ func (t *Table) View(vni uint32) View {
 func (t *Table) view(vni uint32) View {
 	v := View{
 		Forwards: map[datapath.MAC]netip.Addr{}, Neighbors: map[netip.Addr]datapath.MAC{},
-		Stations: map[netip.Addr]datapath.MAC{}, Services: map[netip.Addr][]netip.Addr{}, Served: map[netip.Addr]bool{},
+		MACs: map[netip.Addr]datapath.MAC{}, Services: map[netip.Addr][]netip.Addr{}, Served: map[netip.Addr]bool{},
 	}
 	if !t.has(vni) {
 		return v
@@ -159,7 +159,7 @@ func (t *Table) view(vni uint32) View {
 		}
 	}
 	for a, c := range byAddr {
-		v.Stations[a] = c.endpoint.MAC
+		v.MACs[a] = c.endpoint.MAC
 		if c.advertisement.Host != t.Self {
 			v.Neighbors[a] = c.endpoint.MAC
 		}

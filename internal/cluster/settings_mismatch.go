@@ -139,7 +139,7 @@ func textOf(list []netip.Prefix) string {
 // mismatchRemedy says what to do about a network that does not fit on two hosts. It never advises an end of encryption.
 func mismatchRemedy(p, o Advertisement) string {
 	where := "one of the hosts"
-	if (p.Cipher == Cipher{}) != (o.Cipher == Cipher{}) {
+	if (p.Encryption == EncryptionPeer{}) != (o.Encryption == EncryptionPeer{}) {
 		where = "the host that does not encrypt it"
 	}
 	return "create the network again on " + where + ", with the options that it has on the other"

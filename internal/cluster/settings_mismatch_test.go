@@ -80,7 +80,7 @@ func TestHostsOfDifferentTenantsGetNoTunnel(t *testing.T) {
 func TestRemedyForDifferentEncryptionKeepsIt(t *testing.T) {
 	table := tableAt("a", newClock())
 	mine, plain := advertise(0, 1), advertise(1, 1)
-	mine.Cipher.Key[0], plain.Version = 1, 1
+	mine.Encryption.Key[0], plain.Version = 1, 1
 	table.Set(mine)
 	table.Heard("b", "host-1")
 	if _, err := table.Merge(Report{Advertisement: plain}); err != nil {

@@ -25,10 +25,10 @@ type Peer struct {
 	// NAT is absent unless a router between the two hosts translates addresses.
 	NAT    *NAT    `json:"nat,omitempty"`
 	Tunnel *Tunnel `json:"tunnel,omitempty"` // heartbeat counts; absent while the host is unreachable or shares no network with this host
-	// Cipher is the WireGuard state of the peer, and IPsec its IPsec state. Each is absent unless the two hosts share a
+	// WireGuard is the WireGuard state of the peer, and IPsec its IPsec state. Each is absent unless the two hosts share a
 	// network with that encryption.
-	Cipher *datapath.PeerState `json:"cipher,omitempty"`
-	IPsec  *datapath.PeerState `json:"ipsec,omitempty"`
+	WireGuard *datapath.PeerState `json:"cipher,omitempty"`
+	IPsec     *datapath.PeerState `json:"ipsec,omitempty"`
 	// Relay is absent while encrypted packets go directly.
 	Relay    *Detour  `json:"relay,omitempty"`
 	Networks []uint32 `json:"networks"` // VNIs that both hosts have
@@ -91,8 +91,8 @@ func (c Conflict) String() string {
 	return c.Reason + "; " + c.Remedy
 }
 
-// Trouble is a warning: it says why a host cannot take part in the cluster, or can do so only partly.
-type Trouble struct {
+// Warning is a warning: it says why a host cannot take part in the cluster, or can do so only partly.
+type Warning struct {
 	Peer   string    `json:"peer"`         // the peer as configured, or its address or ID
 	ID     string    `json:"id,omitempty"` // the peer's host ID, if known
 	Reason string    `json:"reason"`
@@ -109,24 +109,24 @@ type Trouble struct {
 }
 
 // MissingUnderlay returns the warning among troubles that this host has no underlay.
-func MissingUnderlay(troubles []Trouble) (Trouble, bool) {
+func MissingUnderlay(troubles []Warning) (Warning, bool) {
 	for _, t := range troubles {
 		if t.NoUnderlay {
 			return t, true
 		}
 	}
-	return Trouble{}, false
+	return Warning{}, false
 }
 
 // DuplicateRemedy is what to do if two hosts have one ID. The addresses that a host shares belong to its ID.
 const DuplicateRemedy = "on the copy, remove the networks that were created with --overlay, space= or server=, " +
 	"then weft cluster new-id, then weft set --restart"
 
-// DuplicateTrouble returns the warning about hosts with the same ID. Each of them supersedes the advertisements of the
+// DuplicateIDWarning returns the warning about hosts with the same ID. Each of them supersedes the advertisements of the
 // other.
-func DuplicateTrouble(id string, since time.Time, places []string) Trouble {
+func DuplicateIDWarning(id string, since time.Time, places []string) Warning {
 	slices.Sort(places)
-	return Trouble{
+	return Warning{
 		Peer: "hosts " + strings.Join(places, " and "), ID: id, Since: since.UTC(), Duplicate: true,
 		Reason: fmt.Sprintf("they have one ID, %s, as one was copied from the other", id),
 		Remedy: DuplicateRemedy,

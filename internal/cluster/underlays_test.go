@@ -13,10 +13,10 @@ import (
 func TestAddrForUsesOnlyAddressesThatHostAdvertised(t *testing.T) {
 	table := NewTable("self", time.Hour)
 	p := func(host string, key byte, first, also string) Advertisement {
-		c := Cipher{Key: datapath.Key{key}, Endpoint: netip.MustParseAddrPort(first + ":7957")}
+		c := EncryptionPeer{Key: datapath.Key{key}, Endpoint: netip.MustParseAddrPort(first + ":7957")}
 		return Advertisement{
 			Host: host, VNI: 1, Version: 1, VTEP: c.Key.Addr(), Port: 4794,
-			Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}, Cipher: c,
+			Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}, Encryption: c,
 			Ways: Ways{Also: []netip.AddrPort{netip.MustParseAddrPort(also + ":7957")}},
 		}
 	}

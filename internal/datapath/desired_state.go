@@ -21,7 +21,7 @@ type State struct {
 	Veths          []Veth
 	Forwards       []Forward
 	Neighbors      []Neighbor
-	Shortcuts      []FastPath
+	FastPaths      []FastPath
 	Elements       []Element
 	Sockets        []Socket
 	ServicePorts   []ServicePort
@@ -30,9 +30,9 @@ type State struct {
 	Shapers        []Shaper
 	Markers        []Marker
 	OVSPorts       []OVSPort
-	// NoShortcuts means that the kernel does not support the fast path, so Minus does not report Shortcuts as missing.
+	// NoFastPaths means that the kernel does not support the fast path, so Minus does not report FastPaths as missing.
 	// Only Kernel.Owned sets it.
-	NoShortcuts bool
+	NoFastPaths bool
 	// NoServices means that the kernel does not support service addresses, so Minus does not report them as missing.
 	NoServices bool
 	// NoReturns means that the kernel does not support ReturnPaths, so Minus does not report them as missing.

@@ -43,7 +43,7 @@ var kinds = []kind{
 	kindOf[Veth, Veth, string]{func(s *State) *[]Veth { return &s.Veths }, Veth.value, func(v Veth) string { return v.Name }, nil},
 	kindOf[Forward, Forward, Forward]{func(s *State) *[]Forward { return &s.Forwards }, identity[Forward], Forward.Key, nil},
 	kindOf[Neighbor, Neighbor, Neighbor]{func(s *State) *[]Neighbor { return &s.Neighbors }, identity[Neighbor], Neighbor.Key, nil},
-	kindOf[FastPath, FastPath, FastPath]{func(s *State) *[]FastPath { return &s.Shortcuts }, identity[FastPath], FastPath.Key, nil},
+	kindOf[FastPath, FastPath, FastPath]{func(s *State) *[]FastPath { return &s.FastPaths }, identity[FastPath], FastPath.Key, nil},
 	kindOf[ServicePort, ServicePort, string]{func(s *State) *[]ServicePort { return &s.ServicePorts }, identity[ServicePort], ServicePort.Key, nil},
 	kindOf[ServiceEntry, ServiceEntry, ServiceEntry]{
 		list:  func(s *State) *[]ServiceEntry { return &s.ServiceEntries },
@@ -153,8 +153,8 @@ func (s State) Clip() State {
 // kernel does not return (the container's end of a veth), and existing bridges, which Ensure does
 // not change.
 func (s State) Minus(o State) (out State) {
-	if o.NoShortcuts {
-		s.Shortcuts = nil
+	if o.NoFastPaths {
+		s.FastPaths = nil
 	}
 	if o.NoServices {
 		s.ServicePorts, s.ServiceEntries = nil, nil

@@ -12,7 +12,7 @@ func (s State) Replace(set, unset State) (next, added, dropped State) {
 	next = s
 	next.Forwards, added.Forwards, dropped.Forwards = replace(s.Forwards, set.Forwards, unset.Forwards)
 	next.Neighbors, added.Neighbors, dropped.Neighbors = replace(s.Neighbors, set.Neighbors, unset.Neighbors)
-	next.Shortcuts, added.Shortcuts, dropped.Shortcuts = replace(s.Shortcuts, set.Shortcuts, unset.Shortcuts)
+	next.FastPaths, added.FastPaths, dropped.FastPaths = replace(s.FastPaths, set.FastPaths, unset.FastPaths)
 	return next, added, dropped
 }
 

@@ -45,8 +45,8 @@ func CheckInstance(name string) error {
 // EncryptedLinkPrefix starts the names of the WireGuard devices and XFRM interfaces of all instances, and of no other link.
 const EncryptedLinkPrefix = "wfw"
 
-// Cipher returns the name of the instance's WireGuard device.
-func (i Instance) Cipher() string { return fmt.Sprintf("%s%08x", EncryptedLinkPrefix, i.Group) }
+// WireGuardLink returns the name of the instance's WireGuard device.
+func (i Instance) WireGuardLink() string { return fmt.Sprintf("%s%08x", EncryptedLinkPrefix, i.Group) }
 
 // IPsec returns the name of the instance's XFRM interface.
 func (i Instance) IPsec() string { return fmt.Sprintf("%si%08x", EncryptedLinkPrefix, i.Group) }

@@ -47,8 +47,8 @@ func (k *Kernel) removeEncrypting(ctx context.Context, name, kind string) error 
 	return k.firewall.SetEncrypting(ctx, name, false)
 }
 
-// CipherPeers returns the kernel's state of each WireGuard peer.
-func (k *Kernel) CipherPeers() ([]datapath.PeerState, error) { return k.wgDevice.Peers() }
+// WireGuardPeers returns the kernel's state of each WireGuard peer.
+func (k *Kernel) WireGuardPeers() ([]datapath.PeerState, error) { return k.wgDevice.Peers() }
 
 // SendKeepalives sends a WireGuard keepalive to each peer. If a peer has an Endpoint, SendKeepalives sets that first.
 func (k *Kernel) SendKeepalives(peers []datapath.WireGuardPeer) error {

@@ -60,7 +60,7 @@ func (k *Kernel) ensure(ctx context.Context, s datapath.State, d *datapath.Done)
 	if err := k.neigh.Ensure(ctx, s, d); err != nil {
 		return err
 	}
-	if err := k.shortcuts.Ensure(ctx, s.Shortcuts, k.links.Index, d); err != nil {
+	if err := k.fastPaths.Ensure(ctx, s.FastPaths, k.links.Index, d); err != nil {
 		return err
 	}
 	if err := k.services.Ensure(ctx, s.ServicePorts, s.ServiceEntries, d); err != nil {
@@ -175,7 +175,7 @@ func (k *Kernel) Remove(ctx context.Context, s datapath.State) error {
 		k.markers.Remove(ctx, s.Markers),
 		k.returns.Remove(ctx, s.ReturnPaths),
 		k.services.Remove(ctx, s.ServicePorts, s.ServiceEntries),
-		k.shortcuts.Remove(ctx, s.Shortcuts),
+		k.fastPaths.Remove(ctx, s.FastPaths),
 		k.neigh.Remove(ctx, s),
 		k.links.Remove(ctx, s),
 	)
@@ -252,11 +252,11 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 	for _, l := range all {
 		names[l.Index] = l.Name
 	}
-	list, can, err := k.shortcuts.Owned(ctx, names)
+	list, can, err := k.fastPaths.Owned(ctx, names)
 	if err != nil {
 		return datapath.State{}, err
 	}
-	s.Shortcuts, s.NoShortcuts = list, !can
+	s.FastPaths, s.NoFastPaths = list, !can
 	if s.ServicePorts, s.ServiceEntries, can, err = k.services.Owned(ctx); err != nil {
 		return datapath.State{}, err
 	}

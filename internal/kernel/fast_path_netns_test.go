@@ -87,19 +87,19 @@ func TestFastPathBypassesBridgeBetweenHosts(t *testing.T) {
 				e.host.Exec("ip", "link", "set", "wfv0", "nomaster")
 			}
 			try("off the bridges", true)
-			for _, missing := range a.state.Shortcuts[1:] {
-				a.host.Do(func() { remove(t, a.k, datapath.State{Shortcuts: []datapath.FastPath{missing}}) })
+			for _, missing := range a.state.FastPaths[1:] {
+				a.host.Do(func() { remove(t, a.k, datapath.State{FastPaths: []datapath.FastPath{missing}}) })
 				try("without "+missing.String(), false)
-				a.host.Do(func() { ensure(t, a.k, datapath.State{Shortcuts: a.state.Shortcuts}) })
+				a.host.Do(func() { ensure(t, a.k, datapath.State{FastPaths: a.state.FastPaths}) })
 			}
 			try("with all again", true)
 			for _, e := range []*tunnelEnd{a, b} {
 				e.host.Exec("ip", "link", "set", "wfv0", "master", "wfb0")
 			}
-			for _, missing := range a.state.Shortcuts[1:] {
-				a.host.Do(func() { remove(t, a.k, datapath.State{Shortcuts: []datapath.FastPath{missing}}) })
+			for _, missing := range a.state.FastPaths[1:] {
+				a.host.Do(func() { remove(t, a.k, datapath.State{FastPaths: []datapath.FastPath{missing}}) })
 				try("by the bridge, without "+missing.String(), true)
-				a.host.Do(func() { ensure(t, a.k, datapath.State{Shortcuts: a.state.Shortcuts}) })
+				a.host.Do(func() { ensure(t, a.k, datapath.State{FastPaths: a.state.FastPaths}) })
 			}
 			a.wantState(t)
 			b.wantState(t)
@@ -114,7 +114,7 @@ func TestFastPathBypassesBridgeOnOneHost(t *testing.T) {
 	s := overlay(1, false, 1400)
 	second := datapath.FastPath{Tunnel: "wfx0", Link: "wfv3", MAC: mac(3)}
 	s.Veths = append(s.Veths, datapath.Veth{Name: "wfv3", Peer: "wfc3", Master: "wfb0", MTU: 1400, PeerMAC: mac(3)})
-	s.Shortcuts = append(s.Shortcuts, datapath.FastPath{Tunnel: "wfx0", Link: "wfv3"}, second)
+	s.FastPaths = append(s.FastPaths, datapath.FastPath{Tunnel: "wfx0", Link: "wfv3"}, second)
 	ensure(t, k, s)
 	ends := map[int]*tunnelEnd{1: {host: host, container: netnstest.New(t)}, 3: {host: host, container: netnstest.New(t)}}
 	for n, e := range ends {
@@ -126,7 +126,7 @@ func TestFastPathBypassesBridgeOnOneHost(t *testing.T) {
 	if !connects(t, ends[1].container, ends[3].container, "10.7.0.3", waittest.Timeout) {
 		t.Error("not reached past the bridge")
 	}
-	remove(t, k, datapath.State{Shortcuts: []datapath.FastPath{second}})
+	remove(t, k, datapath.State{FastPaths: []datapath.FastPath{second}})
 	if connects(t, ends[1].container, ends[3].container, "10.7.0.3", silence) {
 		t.Error("reached without a shortcut, although the bridge has no ports")
 	}
@@ -144,7 +144,7 @@ func TestFastPathKeepsNetworksIsolated(t *testing.T) {
 				Name: "wfx1", Master: "wfb1", VNI: 9, Port: 4789, Local: vtep(1, false), MTU: 1450, MAC: datapath.MAC{2, 0, 0, 0, 2, 9},
 			}},
 			Veths:     []datapath.Veth{{Name: "wfv1", Peer: "wfc1", Master: "wfb1", MTU: 1450, PeerMAC: mac(9)}},
-			Shortcuts: []datapath.FastPath{{Tunnel: "wfx1", Link: "wfx1"}, {Tunnel: "wfx1", Link: "wfv1"}, {Tunnel: "wfx1", Link: "wfv1", MAC: mac(9)}},
+			FastPaths: []datapath.FastPath{{Tunnel: "wfx1", Link: "wfx1"}, {Tunnel: "wfx1", Link: "wfv1"}, {Tunnel: "wfx1", Link: "wfv1", MAC: mac(9)}},
 		})
 		other.Take("wfc1", "eth0", prefix("10.7.0.9/24"))
 	})
@@ -166,9 +166,9 @@ func TestFastPathEntriesOfDeletedLinksAreRemoved(t *testing.T) {
 	ensure(t, k, s)
 	host.Exec("ip", "link", "del", "wfv0")
 	rest := s
-	rest.Veths, rest.Shortcuts = nil, s.Shortcuts[:2]
+	rest.Veths, rest.FastPaths = nil, s.FastPaths[:2]
 	stray := owned(t, k).Minus(rest)
-	if len(stray.Shortcuts) == 0 {
+	if len(stray.FastPaths) == 0 {
 		t.Error("nothing is seen of the container's shortcuts")
 	}
 	remove(t, k, stray)
@@ -235,10 +235,10 @@ func BenchmarkFastPathEnsureAndRemove(b *testing.B) {
 	s := overlay(1, false, 1400)
 	ensure(b, k, s)
 	for i := range 1000 {
-		s.Shortcuts = append(s.Shortcuts, datapath.FastPath{Tunnel: "wfx0", Link: "wfx0", MAC: datapath.MAC{2, 1, 0, 0, byte(i >> 8), byte(i)}})
+		s.FastPaths = append(s.FastPaths, datapath.FastPath{Tunnel: "wfx0", Link: "wfx0", MAC: datapath.MAC{2, 1, 0, 0, byte(i >> 8), byte(i)}})
 	}
-	ensure(b, k, datapath.State{Shortcuts: s.Shortcuts})
-	ours := datapath.State{Shortcuts: s.Shortcuts[2:4]}
+	ensure(b, k, datapath.State{FastPaths: s.FastPaths})
+	ours := datapath.State{FastPaths: s.FastPaths[2:4]}
 	var made, gone time.Duration
 	for b.Loop() {
 		start := time.Now()

@@ -50,9 +50,9 @@ type Kernel struct {
 	sockets   *ports.Sockets
 	flows     *flows
 	firewall  *nft.Firewall
-	shortcuts *netdev.Shortcuts
+	fastPaths *netdev.FastPaths
 	services  *netdev.Services
-	returns   *netdev.Returns
+	returns   *netdev.ReturnPaths
 	markers   *netdev.Markers
 	ovs       *ovs.Switch
 	hook      *nft.Hook
@@ -103,7 +103,7 @@ func New(c Config) (_ *Kernel, err error) {
 		log:           c.Log,
 		sysctl:        sysctl.New(),
 		hook:          nft.NewHook(c.Log, in.Table),
-		wgDevice:      &wireguard.Device{Name: in.Cipher()},
+		wgDevice:      &wireguard.Device{Name: in.WireGuardLink()},
 		ipsec:         &xfrm.Interface{ID: in.Group},
 		resolvConf:    "/etc/resolv.conf",
 		probeInterval: lan.ProbeInterval,
@@ -138,7 +138,7 @@ func New(c Config) (_ *Kernel, err error) {
 		k.links.Close()
 		return nil, err
 	}
-	k.shortcuts, k.services, k.returns, k.markers = netdev.New(c.Log, in.Table, k.firewall.Namespace)
+	k.fastPaths, k.services, k.returns, k.markers = netdev.New(c.Log, in.Table, k.firewall.Namespace)
 	k.hostRedirects = k.returns.HostRedirects()
 	k.sourceFilters = k.returns.SourceFilters()
 	k.links.BeforeHostChildUp = k.filterSource
@@ -154,7 +154,7 @@ func (k *Kernel) Close() {
 	}
 	k.sockets.Close()
 	k.flows.close()
-	k.shortcuts.Close()
+	k.fastPaths.Close()
 	k.firewall.Close()
 	k.wgDevice.Close()
 	k.ipsec.Close()

@@ -62,7 +62,7 @@ func overlay(n int, v6 bool, mtu int) datapath.State {
 			{Link: "wfb0", Addr: lanAddr(fmt.Sprintf("10.7.0.%d", other)), MAC: mac(byte(other))},
 			{Link: "wfb0", Addr: lanAddr(fmt.Sprintf("fd07::%d", other)), MAC: mac(byte(other))},
 		},
-		Shortcuts: []datapath.FastPath{
+		FastPaths: []datapath.FastPath{
 			{Tunnel: "wfx0", Link: "wfx0"},
 			{Tunnel: "wfx0", Link: "wfx0", MAC: mac(byte(other))},
 			{Tunnel: "wfx0", Link: "wfv0", Own: datapath.InterfaceAddrs{
@@ -197,10 +197,10 @@ func TestOverlayEnsureAndRemoveAreIdempotent(t *testing.T) {
 				t.Errorf("sends IPv4 checksums: %t, omits IPv6 checksums: %t, accepts none with IPv6: %t", x.UDPCSum, x.UDP6ZeroCSumTx, x.UDP6ZeroCSumRx)
 			}
 			// Remove the forwarding and neighbor entries alone first, and later together with their links.
-			entries := datapath.State{Forwards: s.Forwards, Neighbors: s.Neighbors, Shortcuts: s.Shortcuts[1:]}
+			entries := datapath.State{Forwards: s.Forwards, Neighbors: s.Neighbors, FastPaths: s.FastPaths[1:]}
 			remove(t, k, entries)
 			rest := s
-			rest.Forwards, rest.Neighbors, rest.Shortcuts = nil, nil, s.Shortcuts[:1]
+			rest.Forwards, rest.Neighbors, rest.FastPaths = nil, nil, s.FastPaths[:1]
 			wantState(t, k, rest)
 			if got := host.Exec("bridge", "fdb", "show", "dev", "wfx0"); strings.Contains(got, "static") || strings.Contains(got, "self") {
 				t.Errorf("entries are left: %s", got)
@@ -645,8 +645,8 @@ func TestOverlayFailedEnsureLeavesNothing(t *testing.T) {
 		"forward's VTEP":  {f: func(s *datapath.State) { s.Forwards[2].VTEP = netip.Addr{} }, word: "wfx1"},
 		"neighbor's link": {f: func(s *datapath.State) { s.Neighbors[2].Link = "none" }, word: "none"},
 		"neighbor":        {f: func(s *datapath.State) { s.Neighbors[2].Addr = netip.Addr{} }, word: "wfb1"},
-		"shortcut's link": {f: func(s *datapath.State) { s.Shortcuts[2].Link = "none" }, word: "none"},
-		"hook's link":     {f: func(s *datapath.State) { s.Shortcuts[1].Link = "none" }, word: "none"},
+		"shortcut's link": {f: func(s *datapath.State) { s.FastPaths[2].Link = "none" }, word: "none"},
+		"hook's link":     {f: func(s *datapath.State) { s.FastPaths[1].Link = "none" }, word: "none"},
 		"element":         {f: func(s *datapath.State) { s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPublished}) }, word: "published"},
 	} {
 		if !inSweep(t, name, "forward's VTEP", "shortcut's link") {
@@ -670,7 +670,7 @@ func TestOverlayFailedEnsureLeavesNothing(t *testing.T) {
 					{Link: "wfb0", Addr: lanAddr("fd07::9"), MAC: mac(9)},
 					{Link: "wfb1", Addr: lanAddr("10.7.0.9"), MAC: mac(9)},
 				},
-				Shortcuts: []datapath.FastPath{{Tunnel: "wfx1", Link: "wfx1"}, {Tunnel: "wfx1", Link: "wfv1"}, {Tunnel: "wfx1", Link: "wfv1", MAC: mac(1)},
+				FastPaths: []datapath.FastPath{{Tunnel: "wfx1", Link: "wfx1"}, {Tunnel: "wfx1", Link: "wfv1"}, {Tunnel: "wfx1", Link: "wfv1", MAC: mac(1)},
 					{Tunnel: "wfx0", Link: "wfx0", MAC: mac(9)}},
 			}
 			s.Add(before)

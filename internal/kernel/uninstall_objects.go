@@ -81,7 +81,7 @@ func (k *Kernel) Uninstall(ctx context.Context) ([]string, error) {
 		}
 		removed = append(removed, "the records of the stopped plugin")
 	}
-	there, err := k.shortcuts.Drop(ctx)
+	there, err := k.fastPaths.Drop(ctx)
 	if there && err == nil {
 		removed = append(removed, "nftables table netdev "+k.instance.Table)
 	}

@@ -14,7 +14,7 @@ const replacedKey = "ipam/replaced-duids"
 
 // AdoptDUID makes another host's DUID this host's. Running containers keep their clients until they restart. It follows
 // [Host.Identify], and only one call may run at a time.
-func (h *Host) AdoptDUID(ctx context.Context, id []byte) error {
+func (h *Manager) AdoptDUID(ctx context.Context, id []byte) error {
 	if bytes.Equal(id, h.DUID()) {
 		return nil
 	}
@@ -29,7 +29,7 @@ func (h *Host) AdoptDUID(ctx context.Context, id []byte) error {
 	return nil
 }
 
-func (h *Host) setDUID(id []byte, replaced dhcp.DUIDList) {
+func (h *Manager) setDUID(id []byte, replaced dhcp.DUIDList) {
 	h.duidMu.Lock()
 	defer h.duidMu.Unlock()
 	h.duid = id
@@ -37,19 +37,19 @@ func (h *Host) setDUID(id []byte, replaced dhcp.DUIDList) {
 }
 
 // Replaced reports whether this host got a lease before it adopted its present DUID.
-func (h *Host) Replaced(r Record) bool {
+func (h *Manager) Replaced(r Record) bool {
 	h.duidMu.RLock()
 	defer h.duidMu.RUnlock()
-	return len(h.replaced) > 0 && h.replaced.Contains(r.Station.DUID)
+	return len(h.replaced) > 0 && h.replaced.Contains(r.Identity.DUID)
 }
 
 // retireReplacedLeases makes the saved leases of replaced DUIDs due for release. Their clients never return, and the
 // server would refuse their addresses to the adopted ones. It takes the pool's lock.
-func (b *Book) retireReplacedLeases() {
+func (b *Table) retireReplacedLeases() {
 	b.Lock()
 	defer b.Unlock()
 	for a, r := range b.saved {
-		if b.host.Replaced(r.Record) {
+		if b.manager.Replaced(r.Record) {
 			r.releaseDue = true
 			b.saved[a] = r
 		}

@@ -21,14 +21,14 @@ func NameOf(key string) string {
 }
 
 // InUse reports whether the client with a key has a lease, or is requesting one.
-func (b *Book) InUse(key string) bool { return b.clients[key] }
+func (b *Table) InUse(key string) bool { return b.clients[key] }
 
-// Use notes that the client with a key is requesting a lease.
-func (b *Book) Use(key string) { b.clients[key] = true }
+// MarkActive notes that the client with a key is requesting a lease.
+func (b *Table) MarkActive(key string) { b.clients[key] = true }
 
-// Unuse notes that the client with a key is no longer requesting a lease. The key stays in use if the client has a
+// MarkInactive notes that the client with a key is no longer requesting a lease. The key stays in use if the client has a
 // lease.
-func (b *Book) Unuse(key string) {
+func (b *Table) MarkInactive(key string) {
 	for _, l := range b.leases {
 		if l.Key == key {
 			return
@@ -39,7 +39,7 @@ func (b *Book) Unuse(key string) {
 
 // Number returns the lowest number that is not a client's key. In a recreated pool, the first client without a name
 // gets the key 1 again, so that a server with a record of its clients recognizes it.
-func (b *Book) Number() string { return LowestNumber(b.InUse) }
+func (b *Table) Number() string { return LowestNumber(b.InUse) }
 
 // LowestNumber is like [Book.Number], but skips the keys for which unavailable returns true.
 func LowestNumber(unavailable func(key string) bool) string {

@@ -11,8 +11,8 @@ import (
 )
 
 // Change leases an address again for the same client with its new settings.
-func (b *Book) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Lease) (dhcp.Lease, error) {
-	h, link, a := b.host, b.link, lease.Address.Addr()
+func (b *Table) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Lease) (dhcp.Lease, error) {
+	h, link, a := b.manager, b.link, lease.Address.Addr()
 	got, err := h.Acquire(ctx, link, s, a, b.subnet)
 	if errors.Is(err, dhcp.ErrRefused) {
 		// A server that identifies clients by the changed setting sees a new client, so release the old lease and
@@ -45,11 +45,11 @@ func (b *Book) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Leas
 // completeChange follows a refused extension. If the client has changed while no server answered, it does what
 // [Book.Change] would have done: it releases the lease of the former identity, and asks again. It does so after each
 // refusal, because a release may be lost.
-func (b *Book) completeChange(ctx context.Context, l *Lease, refusal error) (dhcp.Lease, error) {
+func (b *Table) completeChange(ctx context.Context, l *Lease, refusal error) (dhcp.Lease, error) {
 	b.Lock()
 	had := l.Record
 	b.Unlock()
-	client := had.Station
+	client := had.Identity
 	if !b.releaseFormerIdentity(ctx, had, client) {
 		return dhcp.Lease{}, refusal
 	}
@@ -59,8 +59,8 @@ func (b *Book) completeChange(ctx context.Context, l *Lease, refusal error) (dhc
 
 // offeredTo returns the address that a server offers to a client, or the zero Addr. The request names the pool's subnet,
 // by which it finds the LAN if another card has taken the link's name.
-func (b *Book) offeredTo(ctx context.Context, s dhcp.Identity) (a netip.Addr) {
-	_, _ = b.host.AcquireAfter(ctx, b.link, s, netip.Addr{}, b.subnet, func(offer dhcp.Lease) error {
+func (b *Table) offeredTo(ctx context.Context, s dhcp.Identity) (a netip.Addr) {
+	_, _ = b.manager.AcquireAfter(ctx, b.link, s, netip.Addr{}, b.subnet, func(offer dhcp.Lease) error {
 		a = offer.Address.Addr()
 		return errServerAnswers
 	})
@@ -80,7 +80,7 @@ func (e *OtherAddressError) Error() string {
 }
 
 // noteReleased notes that the lease of an address was released at the server. It takes the pool's lock.
-func (b *Book) noteReleased(a netip.Addr) {
+func (b *Table) noteReleased(a netip.Addr) {
 	b.Lock()
 	defer b.Unlock()
 	if l := b.leases[a]; l != nil {

@@ -37,7 +37,7 @@ type suspendCounter struct {
 
 // CountSuspend ages all leases by the time for which the machine was suspended since the last call. Call it before
 // a lease enters or leaves the pools with a date, which already includes that time. It takes the locks of all pools.
-func (h *Host) CountSuspend() {
+func (h *Manager) CountSuspend() {
 	h.suspend.mu.Lock()
 	defer h.suspend.mu.Unlock()
 	total := h.Asleep()
@@ -52,7 +52,7 @@ func (h *Host) CountSuspend() {
 }
 
 // age makes each lease of a pool, in use or saved, older by the time that a function returns for it.
-func (b *Book) age(by func(Record) time.Duration) {
+func (b *Table) age(by func(Record) time.Duration) {
 	b.Lock()
 	defer b.Unlock()
 	for _, l := range b.leases {
@@ -69,7 +69,7 @@ func (b *Book) age(by func(Record) time.Duration) {
 // FollowDate corrects the records of all leases if the date was set since the last call, because the next process has
 // only their dates. A lease from an earlier process may turn out to be older than it seemed: a board without a battery
 // boots with the date of its shutdown. Only one call may run at a time.
-func (h *Host) FollowDate(ctx context.Context) {
+func (h *Manager) FollowDate(ctx context.Context) {
 	before, now := h.dateChecked, h.now()
 	h.dateChecked = now
 	if clock.Step(before, now) == 0 {
@@ -94,14 +94,14 @@ func (r Record) hiddenAge(now time.Time) time.Duration {
 
 // rewriteRecords writes the existing records of a pool again. It holds the pool's lock, so that it restores none that a
 // release deletes.
-func (b *Book) rewriteRecords(ctx context.Context) error {
+func (b *Table) rewriteRecords(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTime)
 	defer cancel()
 	b.records.Lock()
 	defer b.records.Unlock()
 	b.Lock()
 	defer b.Unlock()
-	stored, err := b.host.disk.List(ctx, b.key)
+	stored, err := b.manager.disk.List(ctx, b.key)
 	if err != nil {
 		return err
 	}
@@ -112,7 +112,7 @@ func (b *Book) rewriteRecords(ctx context.Context) error {
 		if !ok || !b.Settled(a) {
 			continue
 		}
-		value, err := json.Marshal(r.withDate(b.host.now()))
+		value, err := json.Marshal(r.withDate(b.manager.now()))
 		if err != nil {
 			return err
 		}
@@ -121,6 +121,6 @@ func (b *Book) rewriteRecords(ctx context.Context) error {
 	if len(batch.Set) == 0 {
 		return nil
 	}
-	_, err = b.host.disk.Write(ctx, batch)
+	_, err = b.manager.disk.Write(ctx, batch)
 	return err
 }

@@ -19,19 +19,19 @@ type declined struct {
 
 // Decline records that a device on the LAN, or the host itself, already uses a leased address. why says who uses it.
 // Advice after a semicolon in why is dropped, because it applies only to addresses that weft chooses.
-func (b *Book) Decline(l *Lease, why error) {
+func (b *Table) Decline(l *Lease, why error) {
 	who, _, _ := strings.Cut(why.Error(), ";")
-	l.Conflict, b.declined[l.Lease.Address.Addr()] = true, declined{b.host.now(), who}
+	l.Conflict, b.declined[l.Lease.Address.Addr()] = true, declined{b.manager.now(), who}
 }
 
 // Again returns an error if the server repeats the offer of an address that was just declined.
-func (b *Book) Again(offer dhcp.Lease) error {
+func (b *Table) Again(offer dhcp.Lease) error {
 	a := offer.Address.Addr()
 	was, ok := b.declined[a]
 	if !ok {
 		return nil
 	}
-	if b.host.now().Sub(was.at) >= declinedTime {
+	if b.manager.now().Sub(was.at) >= declinedTime {
 		delete(b.declined, a)
 		return nil
 	}

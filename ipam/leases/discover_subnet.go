@@ -28,7 +28,7 @@ func NoGateway(subnet netip.Prefix) netip.Prefix {
 // DiscoverSubnet requests an offer from the DHCP server on a link and derives the subnet and router from it. If the
 // user gave the subnet, the server need not reply, and the link need not exist yet. host has the host's addresses on
 // the link. Their mask overrides the server's, because all devices on a LAN need the same mask.
-func (h *Host) DiscoverSubnet(
+func (h *Manager) DiscoverSubnet(
 	ctx context.Context, link string, client dhcp.Identity, given netip.Prefix, host []netip.Prefix,
 ) (subnet, router netip.Prefix, err error) {
 	l, err := h.probe(ctx, link, client, false)
@@ -85,7 +85,7 @@ func discoveryError(link string, err error) error {
 }
 
 // Router queries the DHCP server on a link for the router of a subnet.
-func (h *Host) Router(ctx context.Context, link string, client dhcp.Identity, subnet netip.Prefix) (netip.Addr, error) {
+func (h *Manager) Router(ctx context.Context, link string, client dhcp.Identity, subnet netip.Prefix) (netip.Addr, error) {
 	l, err := h.probe(ctx, link, client, subnet.Addr().Is6())
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("gateway: %w; or set --gateway", err)
@@ -104,7 +104,7 @@ const lanBits = 64
 // with the prefix length that the host has, or else /64. The engine compares an automatic subnet with the host's
 // routes, and requests another one forever if they overlap. In that case, DiscoverSubnet6 returns an error, and the
 // user has to give the subnet.
-func (h *Host) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Identity, host []netip.Prefix) (netip.Prefix, error) {
+func (h *Manager) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Identity, host []netip.Prefix) (netip.Prefix, error) {
 	l, err := h.probe(ctx, link, client, true)
 	if err != nil {
 		return netip.Prefix{}, discoveryError(link, err)

@@ -47,8 +47,8 @@ type Disk interface {
 	Write(ctx context.Context, b store.Batch) (rev uint64, err error)
 }
 
-// Host is this host's identity to the DHCP servers of its LANs, and its knowledge of them.
-type Host struct {
+// Manager is this host's identity to the DHCP servers of its LANs, and its knowledge of them.
+type Manager struct {
 	Servers                       // the DHCP client; nil if DHCP is not available
 	Asleep   func() time.Duration // a function that returns how long the machine has been suspended since it booted
 	Rebooted bool                 // the leases on disk are from before this boot
@@ -56,7 +56,7 @@ type Host struct {
 	disk     Disk
 	log      logrus.FieldLogger
 	now      func() time.Time
-	books    func() []*Book
+	books    func() []*Table
 	hasDUID  bool                        // whether the field duid holds the DUID that is stored on disk
 	grantees *recordtable.Table[grantee] // by address
 
@@ -82,15 +82,15 @@ type Host struct {
 }
 
 // Total returns the counts of all pools since the process started.
-func (h *Host) Total() Counts {
+func (h *Manager) Total() Counts {
 	h.totalMu.Lock()
 	defer h.totalMu.Unlock()
 	return h.total
 }
 
 // New returns a host that knows nothing of its servers yet. books returns the lease tables of all pools.
-func New(s Servers, d Disk, log logrus.FieldLogger, now func() time.Time, books func() []*Book) *Host {
-	return &Host{
+func New(s Servers, d Disk, log logrus.FieldLogger, now func() time.Time, books func() []*Table) *Manager {
+	return &Manager{
 		Servers: s, Asleep: dhcp.Asleep, disk: d, log: log, now: now, books: books,
 		duid: dhcp.RandomDUID(), due: make(chan struct{}, 1), unansweredBy: map[serverGroup]silence{},
 		grantees: recordtable.New[grantee](d, grantKeys, now),
@@ -101,7 +101,7 @@ const duidKey = "ipam/duid"
 
 // Identify makes sure that this host has a DUID, which is created once. Only one call may run at a
 // time.
-func (h *Host) Identify(ctx context.Context) error {
+func (h *Manager) Identify(ctx context.Context) error {
 	if h.hasDUID {
 		return nil
 	}
@@ -121,7 +121,7 @@ func (h *Host) Identify(ctx context.Context) error {
 	return nil
 }
 
-func (h *Host) createDUID(ctx context.Context) error {
+func (h *Manager) createDUID(ctx context.Context) error {
 	if h.DeriveDUID != nil {
 		if id := h.DeriveDUID(); id != nil {
 			h.setDUID(id, nil)
@@ -133,14 +133,14 @@ func (h *Host) createDUID(ctx context.Context) error {
 }
 
 // DUID returns this host's DUID, once [Host.Identify] has run.
-func (h *Host) DUID() []byte {
+func (h *Manager) DUID() []byte {
 	h.duidMu.RLock()
 	defer h.duidMu.RUnlock()
 	return h.duid
 }
 
 // read returns the value of a record, or nil if it is missing.
-func (h *Host) read(ctx context.Context, key string) ([]byte, error) {
+func (h *Manager) read(ctx context.Context, key string) ([]byte, error) {
 	list, err := h.disk.List(ctx, key)
 	if err != nil || len(list) == 0 {
 		return nil, err
@@ -148,7 +148,7 @@ func (h *Host) read(ctx context.Context, key string) ([]byte, error) {
 	return list[0].Value, nil
 }
 
-func (h *Host) write(ctx context.Context, key string, value []byte) error {
+func (h *Manager) write(ctx context.Context, key string, value []byte) error {
 	_, err := h.disk.Write(ctx, store.Batch{Set: []store.Record{{Key: key, Value: value}}})
 	return err
 }
@@ -183,7 +183,7 @@ func IAID(space, key string) uint32 {
 
 // Client returns the DHCP client for a lease of a space. On this host, the same key means the same client, with the
 // same MAC address unless one is given. With a [SlotOrigin], that holds for all hosts.
-func (h *Host) Client(space, key string, mac [6]byte) dhcp.Identity {
+func (h *Manager) Client(space, key string, mac [6]byte) dhcp.Identity {
 	sum := clientHash(space, key)
 	s := dhcp.Identity{MAC: mac, IAID: IAID(space, key), DUID: h.DUID()}
 	if IsSlotOrigin(space) {

@@ -35,7 +35,7 @@ func granteeOf(client dhcp.Identity) grantee {
 func (g grantee) is(client dhcp.Identity) bool { return reflect.DeepEqual(g, granteeOf(client)) }
 
 // RecordGrant records that a server has granted an address to a client. A failure is only logged.
-func (h *Host) RecordGrant(ctx context.Context, a netip.Addr, client dhcp.Identity) {
+func (h *Manager) RecordGrant(ctx context.Context, a netip.Addr, client dhcp.Identity) {
 	if !a.Is4() || h.grantees.Get(a.String()).is(client) {
 		return
 	}
@@ -45,32 +45,32 @@ func (h *Host) RecordGrant(ctx context.Context, a netip.Addr, client dhcp.Identi
 }
 
 // formerIdentity returns a lease with the identity that it was granted to, if that is known and is not that of client.
-func (h *Host) formerIdentity(r Record, client dhcp.Identity) (former Record, ok bool) {
+func (h *Manager) formerIdentity(r Record, client dhcp.Identity) (former Record, ok bool) {
 	g := h.grantees.Get(r.Lease.Address.Addr().String())
-	ofThisLease := g.DUID != nil && g.IAID == r.Station.IAID && bytes.Equal(g.DUID, r.Station.DUID)
+	ofThisLease := g.DUID != nil && g.IAID == r.Identity.IAID && bytes.Equal(g.DUID, r.Identity.DUID)
 	if !ofThisLease || g.is(client) {
 		return Record{}, false
 	}
-	r.Station.MAC = g.MAC
-	r.Station.ClientID = g.ClientID
-	r.Station.ByMAC = g.ByMAC
-	r.Station.Idle = true // no container has that identity
+	r.Identity.MAC = g.MAC
+	r.Identity.ClientID = g.ClientID
+	r.Identity.ByMAC = g.ByMAC
+	r.Identity.Idle = true // no container has that identity
 	return r, true
 }
 
 // GrantedToOther reports whether a lease is known to be granted to another identity than that of a client.
-func (h *Host) GrantedToOther(r Record, client dhcp.Identity) bool {
+func (h *Manager) GrantedToOther(r Record, client dhcp.Identity) bool {
 	_, ok := h.formerIdentity(r, client)
 	return ok
 }
 
 // releaseFormerIdentity releases a lease that was granted to another identity than that of a client, and waits until
 // the server can grant it again. It reports whether it has sent a release.
-func (b *Book) releaseFormerIdentity(ctx context.Context, r Record, client dhcp.Identity) bool {
-	former, ok := b.host.formerIdentity(r, client)
+func (b *Table) releaseFormerIdentity(ctx context.Context, r Record, client dhcp.Identity) bool {
+	former, ok := b.manager.formerIdentity(r, client)
 	if ok {
-		b.host.sendEnd(ctx, b.link, &Lease{Record: former})
-		b.host.AwaitRelease(ctx, r.Lease.Address.Addr())
+		b.manager.sendEnd(ctx, b.link, &Lease{Record: former})
+		b.manager.AwaitRelease(ctx, r.Lease.Address.Addr())
 	}
 	return ok
 }

@@ -20,26 +20,26 @@ type Idle struct {
 }
 
 // Idle describes a lease that has no container.
-func (h *Host) Idle(r Record) Idle {
+func (h *Manager) Idle(r Record) Idle {
 	return Idle{Record: r, IdleLease: dhcprules.IdleLease{
 		Address:    r.Lease.Address.Addr(),
 		Client:     r.Key,
 		Numbered:   NameOf(r.Key) == "",
-		Releasable: bytes.Equal(r.Station.DUID, h.DUID()) || h.Replaced(r), // another host may be using a slot's client, or a copied one
+		Releasable: bytes.Equal(r.Identity.DUID, h.DUID()) || h.Replaced(r), // another host may be using a slot's client, or a copied one
 		Released:   generatedname.Match(NameOf(r.Key)),
 		Expired:    !h.now().Before(r.expires()),
 	}}
 }
 
 // IdleLeases returns the saved leases, as the client with a key sees them.
-func (b *Book) IdleLeases(key string) (list []Idle) {
+func (b *Table) IdleLeases(key string) (list []Idle) {
 	for _, r := range b.saved {
-		l := b.host.Idle(r.Record)
+		l := b.manager.Idle(r.Record)
 		l.Since = r.since
 		l.Explicit = r.explicit
-		l.Released = l.Released || r.released || b.host.Replaced(r.Record) // see retireReplacedLeases
+		l.Released = l.Released || r.released || b.manager.Replaced(r.Record) // see retireReplacedLeases
 		l.Releasable = l.Releasable && !r.releaseDue
-		l.Reusable = b.host.mayReuse(r.Record) && (r.Key == key || !b.InUse(r.Key))
+		l.Reusable = b.manager.mayReuse(r.Record) && (r.Key == key || !b.InUse(r.Key))
 		l.HeldAtShutdown = r.heldAtShutdown && !b.serverHasAnsweredLocked()
 		list = append(list, l)
 	}
@@ -49,19 +49,19 @@ func (b *Book) IdleLeases(key string) (list []Idle) {
 // serverHasAnsweredLocked reports whether a server has granted or refused a lease of the pool to this process. From
 // then on, silence may mean that it has assigned all its addresses, those of expired leases too. The pool's lock is
 // held.
-func (b *Book) serverHasAnsweredLocked() bool {
+func (b *Table) serverHasAnsweredLocked() bool {
 	return b.Counts.Granted+b.Counts.Extended+b.Counts.Refused > 0
 }
 
 // UseIdle turns the saved lease of an address into one that is in use, for a request of the client with a key. It
 // returns nil if the lease is gone, or another request has its client. silence is why no server was reached.
-func (b *Book) UseIdle(key string, a netip.Addr, silence error) *Lease {
+func (b *Table) UseIdle(key string, a netip.Addr, silence error) *Lease {
 	r, ok := b.saved[a]
 	if !ok || r.Key != key && b.InUse(r.Key) {
 		return nil
 	}
 	l := &Lease{
-		Record: r.Record, Next: b.host.now().Add(confirmPause), Trouble: "not confirmed yet: " + silence.Error(),
+		Record: r.Record, Next: b.manager.now().Add(confirmPause), LastError: "not confirmed yet: " + silence.Error(),
 		acknowledged: true, unconfirmed: true,
 	}
 	l.Lease.Renew = unconfirmedRenew
@@ -71,7 +71,7 @@ func (b *Book) UseIdle(key string, a netip.Addr, silence error) *Lease {
 
 // ReleaseIdle releases an idle lease at the server, unless a container has its address by now. The record stays,
 // because the server may miss the release.
-func (b *Book) ReleaseIdle(ctx context.Context, r Record) {
+func (b *Table) ReleaseIdle(ctx context.Context, r Record) {
 	// A client writes an offer to disk before requesting it, so this lock keeps that request from overtaking the release.
 	b.records.Lock()
 	defer b.records.Unlock()
@@ -84,37 +84,37 @@ func (b *Book) ReleaseIdle(ctx context.Context, r Record) {
 	}
 	b.Unlock()
 	if !inUse {
-		b.host.ReleaseIdle(ctx, b.link, r)
+		b.manager.ReleaseIdle(ctx, b.link, r)
 	}
 }
 
 // ReleaseIdle releases an idle lease at the server of a link.
-func (h *Host) ReleaseIdle(ctx context.Context, link string, r Record) {
-	r.Station.Idle = true
+func (h *Manager) ReleaseIdle(ctx context.Context, link string, r Record) {
+	r.Identity.Idle = true
 	h.end(ctx, link, &Lease{Record: r})
 }
 
 // AwaitRelease waits until a server can give an address that was just released to another client. Some servers would
 // offer that client another address, and then insist on it.
-func (h *Host) AwaitRelease(ctx context.Context, a netip.Addr) {
+func (h *Manager) AwaitRelease(ctx context.Context, a netip.Addr) {
 	if servers, waits := h.Servers.(interface{ AwaitRelease(context.Context) error }); waits && a.Is4() {
 		_ = servers.AwaitRelease(ctx) // if ctx has ended, the next request says so
 	}
 }
 
 // RestoreIdle undoes [Book.ReleaseIdle], if the server agrees.
-func (b *Book) RestoreIdle(ctx context.Context, a netip.Addr) error {
+func (b *Table) RestoreIdle(ctx context.Context, a netip.Addr) error {
 	b.Lock()
 	r, ok := b.saved[a]
 	b.Unlock()
 	if !ok {
 		return nil
 	}
-	if former, changed := b.host.formerIdentity(r.Record, r.Station); changed {
+	if former, changed := b.manager.formerIdentity(r.Record, r.Identity); changed {
 		r.Record = former
-		r.Station.Idle = false
+		r.Identity.Idle = false
 	}
-	got, err := b.host.Acquire(ctx, b.link, r.Station, a, b.subnet)
+	got, err := b.manager.Acquire(ctx, b.link, r.Identity, a, b.subnet)
 	if err != nil {
 		return err
 	}
@@ -125,20 +125,20 @@ func (b *Book) RestoreIdle(ctx context.Context, a netip.Addr) error {
 }
 
 // AcquireIdle leases an address for a client that has no container, so that the server offers it to no other.
-func (b *Book) AcquireIdle(ctx context.Context, key string, client dhcp.Identity, a netip.Addr) error {
+func (b *Table) AcquireIdle(ctx context.Context, key string, client dhcp.Identity, a netip.Addr) error {
 	client.Gone = true
-	got, err := b.host.AcquireAfter(ctx, b.link, client, a, b.subnet, func(offer dhcp.Lease) error {
-		record := Record{Version: store.RecordVersion, Key: key, Station: client, Lease: offer}
+	got, err := b.manager.AcquireAfter(ctx, b.link, client, a, b.subnet, func(offer dhcp.Lease) error {
+		record := Record{Version: store.RecordVersion, Key: key, Identity: client, Lease: offer}
 		return b.putSaved(ctx, savedLease{Record: record, explicit: true})
 	})
 	if err == nil {
-		b.logNew(Record{Key: key, Station: client, Lease: got})
+		b.logNew(Record{Key: key, Identity: client, Lease: got})
 	}
 	return err
 }
 
 // putSaved saves a lease and writes its record, unless a container has the address.
-func (b *Book) putSaved(ctx context.Context, r savedLease) error {
+func (b *Table) putSaved(ctx context.Context, r savedLease) error {
 	b.records.Lock()
 	defer b.records.Unlock()
 	a := r.Lease.Address.Addr()
@@ -155,6 +155,6 @@ func (b *Book) putSaved(ctx context.Context, r savedLease) error {
 }
 
 // ForgetIdle deletes the saved lease of an address, without telling the server.
-func (b *Book) ForgetIdle(ctx context.Context, a netip.Addr) {
+func (b *Table) ForgetIdle(ctx context.Context, a netip.Addr) {
 	b.forget(ctx, func(r savedLease) bool { return r.Lease.Address.Addr() == a })
 }

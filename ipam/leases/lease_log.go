@@ -9,15 +9,15 @@ import (
 )
 
 // logNew logs a lease that a server has just granted.
-func (b *Book) logNew(r Record) {
-	b.host.log.WithField("pool", b.subnet.String()).Infof("new lease of %s for %s: %s", r.subject(), r.Lease.Valid, r.parameters())
+func (b *Table) logNew(r Record) {
+	b.manager.log.WithField("pool", b.subnet.String()).Infof("new lease of %s for %s: %s", r.subject(), r.Lease.Valid, r.parameters())
 }
 
 // LogChange logs a lease if more than its times has changed. It needs no lock.
-func (b *Book) LogChange(before, now Record) {
+func (b *Table) LogChange(before, now Record) {
 	was, is := before.parameters(), now.parameters()
 	if is != was {
-		b.host.log.WithField("pool", b.subnet.String()).Infof("changed lease of %s: %s; before: %s", now.subject(), is, was)
+		b.manager.log.WithField("pool", b.subnet.String()).Infof("changed lease of %s: %s; before: %s", now.subject(), is, was)
 	}
 }
 
@@ -31,7 +31,7 @@ func (r Record) parameters() string {
 		}
 	}
 	dns := slices.SortedFunc(slices.Values(l.DNS), netip.Addr.Compare) // A server may rotate them.
-	add(l.Address.Addr().Is4(), "MAC %s", net.HardwareAddr(r.Station.MAC[:]))
+	add(l.Address.Addr().Is4(), "MAC %s", net.HardwareAddr(r.Identity.MAC[:]))
 	add(l.Server.IsValid(), "server %s", l.Server)
 	add(len(l.ServerDUID) > 0, "server DUID %x", l.ServerDUID)
 	add(l.Router.IsValid(), "router %s", l.Router)

@@ -27,10 +27,10 @@ const keys = "ipam/lease/"
 // pool's own record of the address is written later and deleted earlier, so a lease without an address record has no
 // container. Such a lease is saved if its address is bound to a container name, and released otherwise.
 type Record struct {
-	Version int
-	Key     string        // the client's key, unique in the pool
-	Station dhcp.Identity // the DHCP client's identity; the field's name is part of the stored format
-	Lease   dhcp.Lease
+	Version  int
+	Key      string        // the client's key, unique in the pool
+	Identity dhcp.Identity `json:"Station"`
+	Lease    dhcp.Lease
 }
 
 // Lease is the lease of an endpoint.
@@ -54,14 +54,14 @@ type Lease struct {
 	FirstRun bool
 	Started  time.Time
 
-	Next     time.Time // when to extend the lease
-	Trouble  string    // why the last extension failed, or ""
-	Conflict bool      // a device on the LAN uses the address
-	Void     bool      // there is nothing to release: the server refused its own offer, or another host uses the lease
-	Asking   bool      // the address request that obtained the lease is still running
-	refused  bool      // the server refused the last extension
-	lost     bool      // no server has granted the lease since a refusal
-	ended    bool      // the lease has expired, and the expiry was counted
+	Next      time.Time // when to extend the lease
+	LastError string    // why the last extension failed, or ""
+	Conflict  bool      // a device on the LAN uses the address
+	Void      bool      // there is nothing to release: the server refused its own offer, or another host uses the lease
+	Asking    bool      // the address request that obtained the lease is still running
+	refused   bool      // the server refused the last extension
+	lost      bool      // no server has granted the lease since a refusal
+	ended     bool      // the lease has expired, and the expiry was counted
 	// unrecorded means that the outcome of an extension could not be written to disk.
 	unrecorded bool
 	// lostByServer means that the server offers the address to others, so it has to be requested anew.
@@ -105,11 +105,11 @@ func (c *Counts) add(o Counts) {
 }
 
 // countLocked adds events to the counts of the pool and of the host; the pool's lock is held.
-func (b *Book) countLocked(events Counts) {
+func (b *Table) countLocked(events Counts) {
 	b.Counts.add(events)
-	b.host.totalMu.Lock()
-	defer b.host.totalMu.Unlock()
-	b.host.total.add(events)
+	b.manager.totalMu.Lock()
+	defer b.manager.totalMu.Unlock()
+	b.manager.total.add(events)
 }
 
 // Pool is the address pool whose leases a [Book] holds. Its lock guards the Book.
@@ -124,16 +124,16 @@ type Pool interface {
 	Unused() func(a netip.Addr) bool
 }
 
-// Book is the lease table of a pool. Exported methods that take a context, Rename, StopExtending and Granted take the
-// pool's lock. The others are called with it held. A nil Book has no leases.
-type Book struct {
+// Table is the lease table of a pool. Exported methods that take a context, Rename, StopExtending and Granted take the
+// pool's lock. The others are called with it held. A nil Table has no leases.
+type Table struct {
 	// DualStack, if set, reports whether the network of an IPv6 pool has IPv4 too. It is called without the pool's lock.
 	DualStack func() bool
 
-	host   *Host
-	link   string
-	subnet netip.Prefix
-	key    string
+	manager *Manager
+	link    string
+	subnet  netip.Prefix
+	key     string
 	// Fallback has the range of dhcp_fallback, which the server should not assign. It is set before the first call.
 	Fallback    space.ID
 	extendSlots chan struct{} // a semaphore with one token per lease that is being extended
@@ -162,16 +162,16 @@ type Book struct {
 
 // Book returns an empty lease table for a pool. id names the pool in records. spared is a part of the subnet that the
 // server should not assign.
-func (h *Host) Book(p Pool, link, id string, subnet, spared netip.Prefix) *Book {
-	return &Book{
-		Pool: p, link: link, subnet: subnet, host: h, key: keys + id + "/", saved: map[netip.Addr]savedLease{},
+func (h *Manager) Book(p Pool, link, id string, subnet, spared netip.Prefix) *Table {
+	return &Table{
+		Pool: p, link: link, subnet: subnet, manager: h, key: keys + id + "/", saved: map[netip.Addr]savedLease{},
 		Fallback: space.Pool{Prefix: subnet}.WithRange(netipx.RangeOfPrefix(spared)),
 		leases:   map[netip.Addr]*Lease{}, clients: map[string]bool{}, declined: map[netip.Addr]declined{}, extendSlots: make(chan struct{}, extendAtOnce),
 	}
 }
 
 // At returns the lease of an address, or nil.
-func (b *Book) At(a netip.Addr) *Lease {
+func (b *Table) At(a netip.Addr) *Lease {
 	if b == nil {
 		return nil
 	}
@@ -179,7 +179,7 @@ func (b *Book) At(a netip.Addr) *Lease {
 }
 
 // All returns all leases.
-func (b *Book) All() []*Lease {
+func (b *Table) All() []*Lease {
 	if b == nil {
 		return nil
 	}
@@ -187,10 +187,10 @@ func (b *Book) All() []*Lease {
 }
 
 // Add stores the lease of an address, in place of a saved one.
-func (b *Book) Add(l *Lease) {
+func (b *Table) Add(l *Lease) {
 	delete(b.saved, l.Lease.Address.Addr())
 	b.leases[l.Lease.Address.Addr()] = l
-	b.Use(l.Key)
+	b.MarkActive(l.Key)
 }
 
 // Check returns an error if a record of this package cannot be decoded.
@@ -202,7 +202,7 @@ func Check(r store.Record) error {
 }
 
 // Load reads the leases on disk, by pool ID.
-func (h *Host) Load(ctx context.Context) (map[string][]*Lease, error) {
+func (h *Manager) Load(ctx context.Context) (map[string][]*Lease, error) {
 	if err := h.grantees.Load(ctx); err != nil {
 		return nil, err
 	}
@@ -223,7 +223,7 @@ func (h *Host) Load(ctx context.Context) (map[string][]*Lease, error) {
 		}
 		if l.Lease.Renew == unconfirmedRenew {
 			l.unconfirmed = true
-			l.Trouble = "not confirmed yet: its container started while no DHCP server answered"
+			l.LastError = "not confirmed yet: its container started while no DHCP server answered"
 		}
 		l.resume(h.now())
 		all[id] = append(all[id], l)
@@ -242,25 +242,25 @@ func (l *Lease) resume(now time.Time) {
 }
 
 // Put writes a lease to disk. The pool has marked the address as busy, so nobody else writes this record.
-func (b *Book) Put(ctx context.Context, l *Lease) error {
+func (b *Table) Put(ctx context.Context, l *Lease) error {
 	b.records.RLock()
 	defer b.records.RUnlock()
 	return b.writeLocked(ctx, l)
 }
 
 // writeLocked writes a lease to disk. b.records is locked.
-func (b *Book) writeLocked(ctx context.Context, l *Lease) error {
+func (b *Table) writeLocked(ctx context.Context, l *Lease) error {
 	b.Lock()
 	key := b.key + l.Lease.Address.Addr().String()
-	v, err := json.Marshal(l.withDate(b.host.now()))
+	v, err := json.Marshal(l.withDate(b.manager.now()))
 	b.Unlock()
 	if err != nil {
 		return err
 	}
-	return b.host.write(ctx, key, v)
+	return b.manager.write(ctx, key, v)
 }
 
 // Delete deletes the record of a lease.
-func (b *Book) Delete(ctx context.Context, a netip.Addr) error {
-	return b.host.disk.Delete(ctx, b.key+a.String())
+func (b *Table) Delete(ctx context.Context, a netip.Addr) error {
+	return b.manager.disk.Delete(ctx, b.key+a.String())
 }

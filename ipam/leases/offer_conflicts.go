@@ -26,8 +26,8 @@ const (
 
 // Acquire leases an address for a client. It calls first with the offer; if first returns an error, the offer is not
 // accepted. The timeout is shorter if the link's servers recently failed to reply.
-func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
-	h, six := b.host, b.subnet.Addr().Is6()
+func (b *Table) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
+	h, six := b.manager, b.subnet.Addr().Is6()
 	h.CountSuspend() // The new lease must not age by it, and an idle one may be used if this request fails.
 	short := s.Patience == 0 && h.unansweredLately(b.link, six)
 	if short {
@@ -59,7 +59,7 @@ func (b *Book) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, fi
 }
 
 // Granted counts and logs a lease that a container got.
-func (b *Book) Granted(l dhcp.Lease) {
+func (b *Table) Granted(l dhcp.Lease) {
 	granted := Record{Lease: l}
 	b.Lock()
 	b.countLocked(Counts{Granted: 1})
@@ -77,7 +77,7 @@ func (b *Book) Granted(l dhcp.Lease) {
 // warnOfChanges warns the administrator, once per network, if the server assigns an address from the range
 // that it should leave alone, or names another router than before. before is the lease that was
 // extended, or zero for a new one.
-func (b *Book) warnOfChanges(before, l dhcp.Lease) {
+func (b *Table) warnOfChanges(before, l dhcp.Lease) {
 	a := l.Address.Addr()
 	b.Lock()
 	inside := b.Fallback.Bounds().Contains(a) && !b.warnedFallback
@@ -87,7 +87,7 @@ func (b *Book) warnOfChanges(before, l dhcp.Lease) {
 		b.warnedRouter = l.Router
 	}
 	b.Unlock()
-	log := b.host.log.WithField("pool", b.subnet.String())
+	log := b.manager.log.WithField("pool", b.subnet.String())
 	if inside {
 		log.Warnf("the DHCP server has leased %s, which is in dhcp_fallback=%s; exclude that range from the server's", a, b.Fallback.RangeText())
 	}
@@ -99,27 +99,27 @@ func (b *Book) warnOfChanges(before, l dhcp.Lease) {
 
 // Taken returns an error that says why an offer cannot be used. If no container has the address, this host keeps it for
 // its network, and declines it. Otherwise, Taken is like [Book.TakenBy].
-func (b *Book) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) error {
-	if in, l := b.host.Find(offer.Address.Addr(), b.Beside); in != nil {
+func (b *Table) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) error {
+	if in, l := b.manager.Find(offer.Address.Addr(), b.Beside); in != nil {
 		return b.TakenBy(ctx, l, to, offer)
 	}
 	// Without a decline, a new router would offer the old one's address again and again.
-	_ = b.host.Decline(ctx, b.link, to, offer) // if this fails, the error below says what is wrong
+	_ = b.manager.Decline(ctx, b.link, to, offer) // if this fails, the error below says what is wrong
 	return b.takenError(offer, "which this host keeps for its network")
 }
 
 // TakenBy returns an error that says that another container has an offered address, with the lease l. It turns the
 // offer down and renews that server's leases, so that the server knows them again. It skips that if the container got
 // its lease only just now: a server offers one address to many clients that send requests at the same time.
-func (b *Book) TakenBy(ctx context.Context, l Record, to dhcp.Identity, offer dhcp.Lease) error {
-	h, a := b.host, offer.Address.Addr()
+func (b *Table) TakenBy(ctx context.Context, l Record, to dhcp.Identity, offer dhcp.Lease) error {
+	h, a := b.manager, offer.Address.Addr()
 	known := offer.Granted.Add(-crossing)
 	switch {
 	case l.Lease.Granted.After(known):
 	case fromOtherServer(l.Lease, offer): // the offering server may have replaced the granting one, so renew the lease to find out
 		h.renewSoon(b.link, func(o *Lease) bool { return o.Lease.Address.Addr() == a })
 	default:
-		if !sameClient(to, l.Station) {
+		if !sameClient(to, l.Identity) {
 			_ = h.TurnDown(ctx, b.link, to, offer) // if turning the offer down fails, the leases are still renewed
 		}
 		h.relearn(ctx, b.link, func(o *Lease) bool {
@@ -129,14 +129,14 @@ func (b *Book) TakenBy(ctx context.Context, l Record, to dhcp.Identity, offer dh
 	return b.takenError(offer, "which "+l.Who()+" has")
 }
 
-func (b *Book) takenError(offer dhcp.Lease, holder string) error {
+func (b *Table) takenError(offer dhcp.Lease, holder string) error {
 	return fmt.Errorf("%w: %s offers %s, %s: it has lost its leases, or another server on %s does not know of them; start the container again",
 		dhcp.ErrNoOffer, offer.Server, offer.Address.Addr(), holder, b.link)
 }
 
 // Find returns the lease of an address and its lease table, among the tables for which match returns true. The table is
 // nil if there is no such lease.
-func (h *Host) Find(a netip.Addr, match func(*Book) bool) (*Book, Record) {
+func (h *Manager) Find(a netip.Addr, match func(*Table) bool) (*Table, Record) {
 	for _, b := range h.books() {
 		if r, ok := b.find(a, match); ok {
 			return b, r
@@ -146,7 +146,7 @@ func (h *Host) Find(a netip.Addr, match func(*Book) bool) (*Book, Record) {
 }
 
 // find is [Host.Find] for one lease table. It calls match with the pool's lock held.
-func (b *Book) find(a netip.Addr, match func(*Book) bool) (Record, bool) {
+func (b *Table) find(a netip.Addr, match func(*Table) bool) (Record, bool) {
 	b.Lock()
 	defer b.Unlock()
 	if l := b.leases[a]; l != nil && match(b) {
@@ -157,7 +157,7 @@ func (b *Book) find(a netip.Addr, match func(*Book) bool) (Record, bool) {
 
 // Beside reports whether two lease tables belong to the same link. The networks of one LAN have a pool each, which the
 // server does not distinguish.
-func (b *Book) Beside(o *Book) bool { return b.host.SameLink(b.link, o.link) }
+func (b *Table) Beside(o *Table) bool { return b.manager.SameLink(b.link, o.link) }
 
 // sameServer reports whether two leases or offers come from one server.
 func sameServer(a, b dhcp.Lease) bool {
@@ -179,15 +179,15 @@ func sameClient(a, b dhcp.Identity) bool {
 
 // Who names the container that has a lease.
 func (r Record) Who() string {
-	if r.Station.Name == "" {
+	if r.Identity.Name == "" {
 		return "another container of this host"
 	}
-	return "container " + r.Station.Name + " of this host"
+	return "container " + r.Identity.Name + " of this host"
 }
 
 // relearn requests the matching leases of a link anew: a server loses them together, and would offer one taken address
 // after the other. [Host.ExtendDue] retries requests that get no reply in time.
-func (h *Host) relearn(ctx context.Context, link string, which func(*Lease) bool) {
+func (h *Manager) relearn(ctx context.Context, link string, which func(*Lease) bool) {
 	ctx, cancel := context.WithTimeout(ctx, relearnTime)
 	defer cancel()
 	var requests sync.WaitGroup
@@ -200,14 +200,14 @@ func (h *Host) relearn(ctx context.Context, link string, which func(*Lease) bool
 }
 
 // relearn starts to request the matching leases of one pool anew, and adds the requests to the wait group.
-func (b *Book) relearn(ctx context.Context, which func(*Lease) bool, requests *sync.WaitGroup) {
+func (b *Table) relearn(ctx context.Context, which func(*Lease) bool, requests *sync.WaitGroup) {
 	b.Lock()
 	defer b.Unlock()
 	for a, l := range b.leases {
 		switch done := l.extending; {
 		case !b.Settled(a) || !which(l): // skip leases that are being assigned or released, or that the server knows
 		case done != nil && !l.lostByServer: // a server that is not authoritative would never answer this renewal
-			l.lostByServer, l.Next = true, b.host.now()
+			l.lostByServer, l.Next = true, b.manager.now()
 			l.stop()
 			requests.Go(func() {
 				select {
@@ -224,7 +224,7 @@ func (b *Book) relearn(ctx context.Context, which func(*Lease) bool, requests *s
 				}
 			})
 		default:
-			l.lostByServer, l.Next = true, b.host.now()
+			l.lostByServer, l.Next = true, b.manager.now()
 			requests.Go(b.extending(ctx, l))
 		}
 	}

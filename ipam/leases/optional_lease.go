@@ -10,15 +10,15 @@ const (
 )
 
 // NoteStartWithoutLease records that a container has started although it got no lease.
-func (b *Book) NoteStartWithoutLease() {
-	if now := b.host.now(); !now.Before(b.optionalUntil) {
+func (b *Table) NoteStartWithoutLease() {
+	if now := b.manager.now(); !now.Before(b.optionalUntil) {
 		b.optionalUntil = now.Add(optionalTime)
 	}
 }
 
 // leaseIsOptional reports whether a request waits for only optionalTimeout. It takes the pool's lock.
-func (b *Book) leaseIsOptional() bool {
+func (b *Table) leaseIsOptional() bool {
 	b.Lock()
 	defer b.Unlock()
-	return b.host.now().Before(b.optionalUntil)
+	return b.manager.now().Before(b.optionalUntil)
 }

@@ -17,8 +17,8 @@ func (l *Lease) Pending() bool {
 }
 
 // AddPending adds a pending lease. cause is why the client did not get the address.
-func (b *Book) AddPending(key string, a netip.Addr, cause error) *Lease {
-	now := b.host.now()
+func (b *Table) AddPending(key string, a netip.Addr, cause error) *Lease {
+	now := b.manager.now()
 	empty := dhcp.Lease{Address: netip.PrefixFrom(a, b.subnet.Bits()), Granted: now}
 	l := &Lease{
 		Record: Record{Version: store.RecordVersion, Key: key, Lease: empty},
@@ -40,13 +40,13 @@ func (l *Lease) Cause() error {
 }
 
 // AcquirePending requests the address of a pending lease for a client.
-func (b *Book) AcquirePending(ctx context.Context, s dhcp.Identity, a netip.Addr) (dhcp.Lease, error) {
+func (b *Table) AcquirePending(ctx context.Context, s dhcp.Identity, a netip.Addr) (dhcp.Lease, error) {
 	if idle, ok := b.displacedBy(a); ok {
 		b.releaseFormerIdentity(ctx, idle, s)
 	}
 	var offered *Lease
 	got, err := b.Acquire(ctx, s, a, func(offer dhcp.Lease) error {
-		offered = &Lease{Record: Record{Station: s, Lease: offer}}
+		offered = &Lease{Record: Record{Identity: s, Lease: offer}}
 		return nil
 	})
 	if err != nil && offered != nil && !errors.Is(err, dhcp.ErrRefused) {
@@ -57,18 +57,18 @@ func (b *Book) AcquirePending(ctx context.Context, s dhcp.Identity, a netip.Addr
 
 // displacedBy returns the idle lease that the pending lease of an address has displaced, if this host may release it.
 // It takes the pool's lock.
-func (b *Book) displacedBy(a netip.Addr) (Record, bool) {
+func (b *Table) displacedBy(a netip.Addr) (Record, bool) {
 	b.Lock()
 	defer b.Unlock()
 	l := b.leases[a]
 	if l == nil || l.displaced == nil {
 		return Record{}, false
 	}
-	return l.displaced.Record, b.host.Idle(l.displaced.Record).Releasable
+	return l.displaced.Record, b.manager.Idle(l.displaced.Record).Releasable
 }
 
 // ForgetPendingClient forgets the saved lease that a pending lease of the same client has displaced.
-func (b *Book) ForgetPendingClient(_ context.Context, l *Lease) {
+func (b *Table) ForgetPendingClient(_ context.Context, l *Lease) {
 	b.Lock()
 	defer b.Unlock()
 	if l.displaced != nil && l.displaced.Key == l.Key {
@@ -77,7 +77,7 @@ func (b *Book) ForgetPendingClient(_ context.Context, l *Lease) {
 }
 
 // dropPending deletes a pending lease, and puts back the saved lease that it has displaced.
-func (b *Book) dropPending(ctx context.Context, l *Lease) {
+func (b *Table) dropPending(ctx context.Context, l *Lease) {
 	a := l.Lease.Address.Addr()
 	if l.displaced == nil {
 		b.deleteRecord(ctx, a)
@@ -90,5 +90,5 @@ func (b *Book) dropPending(ctx context.Context, l *Lease) {
 	if l.displaced != nil {
 		b.saved[a] = *l.displaced
 	}
-	b.Unuse(l.Key)
+	b.MarkInactive(l.Key)
 }

@@ -30,7 +30,7 @@ type probeOffers struct {
 }
 
 // probe requests an offer, and remembers it.
-func (h *Host) probe(ctx context.Context, link string, client dhcp.Identity, six bool) (dhcp.Lease, error) {
+func (h *Manager) probe(ctx context.Context, link string, client dhcp.Identity, six bool) (dhcp.Lease, error) {
 	lease, err := h.Offer(ctx, link, client, six)
 	if err != nil || six {
 		return lease, err
@@ -46,7 +46,7 @@ func (h *Host) probe(ctx context.Context, link string, client dhcp.Identity, six
 
 // forgetProbeOffer forgets that an address was offered to a probe on a link. It returns the offer if the server may
 // still hold it.
-func (h *Host) forgetProbeOffer(link string, a netip.Addr) (offer probeOffer, held bool) {
+func (h *Manager) forgetProbeOffer(link string, a netip.Addr) (offer probeOffer, held bool) {
 	h.probed.mu.Lock()
 	defer h.probed.mu.Unlock()
 	for name, offer := range h.probed.byLink {
@@ -59,7 +59,7 @@ func (h *Host) forgetProbeOffer(link string, a netip.Addr) (offer probeOffer, he
 }
 
 // turnDownProbeOffer frees an address that a client is about to request, if the server holds it for a probe.
-func (h *Host) turnDownProbeOffer(ctx context.Context, link string, client dhcp.Identity, want netip.Addr) {
+func (h *Manager) turnDownProbeOffer(ctx context.Context, link string, client dhcp.Identity, want netip.Addr) {
 	offer, held := h.forgetProbeOffer(link, want)
 	if !held || sameClient(offer.client, client) {
 		return

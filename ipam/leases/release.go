@@ -18,17 +18,17 @@ const (
 // Release ends the use of a lease. It is saved if needed returns true, or if no server has confirmed it: after a
 // power cut, the engine releases every address just before it starts the containers again. Otherwise, it is released
 // at the server, or declined after a conflict, and deleted.
-func (b *Book) Release(ctx context.Context, l *Lease, needed func() bool) {
+func (b *Table) Release(ctx context.Context, l *Lease, needed func() bool) {
 	b.release(ctx, l, needed, false)
 }
 
-// ReleaseThrowaway is like [Book.Release], but releases the lease at the server even if it is saved. The container is
+// ReleaseGenerated is like [Book.Release], but releases the lease at the server even if it is saved. The container is
 // probably gone. If it is not, as at a reboot, it can still start while no server replies.
-func (b *Book) ReleaseThrowaway(ctx context.Context, l *Lease, needed func() bool) {
+func (b *Table) ReleaseGenerated(ctx context.Context, l *Lease, needed func() bool) {
 	b.release(ctx, l, needed, true)
 }
 
-func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, generatedName bool) {
+func (b *Table) release(ctx context.Context, l *Lease, needed func() bool, generatedName bool) {
 	b.StopExtending(l)
 	if l.Pending() {
 		b.dropPending(ctx, l)
@@ -36,17 +36,17 @@ func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, genera
 	}
 	b.Lock()
 	isNeeded := needed()
-	now := b.host.now()
+	now := b.manager.now()
 	// A container that has started with an expired lease can do so again, also after a restart of the plugin.
 	heldAtShutdown := l.unconfirmed || l.Loaded && !now.Before(l.Expires())
 	save := isNeeded && l.usable(now) || heldAtShutdown && l.granted()
 	send := !l.Void && (l.Conflict || generatedName || !isNeeded && !save)
 	due := !isNeeded || generatedName && l.unconfirmed // without a confirmation, the server may not be there to hear the release
-	client, clientHasGrant := l.Station, l.granted() && l.Lease.Renew != unconfirmedRenew
+	client, clientHasGrant := l.Identity, l.granted() && l.Lease.Renew != unconfirmedRenew
 	b.Unlock()
 	a := l.Lease.Address.Addr()
 	if clientHasGrant { // a stored lease may have no record of the identity to which it was granted
-		b.host.RecordGrant(ctx, a, client)
+		b.manager.RecordGrant(ctx, a, client)
 	}
 	if send {
 		b.end(ctx, l)
@@ -62,7 +62,7 @@ func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, genera
 		}
 	}
 	if !l.Asking {
-		b.Unuse(l.Key) // free the client's key, although an old lease of that client may be left on disk
+		b.MarkInactive(l.Key) // free the client's key, although an old lease of that client may be left on disk
 	}
 	b.Unlock()
 	if save {
@@ -71,16 +71,16 @@ func (b *Book) release(ctx context.Context, l *Lease, needed func() bool, genera
 }
 
 // deleteRecord deletes the record of a lease. If that fails, the next start finds a lease without a container.
-func (b *Book) deleteRecord(ctx context.Context, a netip.Addr) {
+func (b *Table) deleteRecord(ctx context.Context, a netip.Addr) {
 	err := b.Delete(ctx, a)
 	if err != nil {
-		b.host.log.WithField("pool", b.subnet.String()).WithError(err).Debug("deleting the record of a lease failed")
+		b.manager.log.WithField("pool", b.subnet.String()).WithError(err).Debug("deleting the record of a lease failed")
 	}
 }
 
 // StopExtending cancels the extension of a lease and waits for it to end: a server would treat a request that arrives
 // after the release as one for a new lease.
-func (b *Book) StopExtending(l *Lease) {
+func (b *Table) StopExtending(l *Lease) {
 	b.Lock()
 	stop, done := l.stop, l.extending
 	b.Unlock()
@@ -91,18 +91,18 @@ func (b *Book) StopExtending(l *Lease) {
 }
 
 // end tells the server that a lease is not needed. If the message is lost, the lease expires.
-func (b *Book) end(ctx context.Context, l *Lease) { b.host.end(ctx, b.link, l) }
+func (b *Table) end(ctx context.Context, l *Lease) { b.manager.end(ctx, b.link, l) }
 
 // end is like [Book.end]. If the client has changed, the server may know either of its identities.
-func (h *Host) end(ctx context.Context, link string, l *Lease) {
+func (h *Manager) end(ctx context.Context, link string, l *Lease) {
 	h.sendEnd(ctx, link, l)
-	if former, changed := h.formerIdentity(l.Record, l.Station); changed {
+	if former, changed := h.formerIdentity(l.Record, l.Identity); changed {
 		h.sendEnd(ctx, link, &Lease{Record: former})
 	}
 }
 
 // sendEnd sends one release, or a decline after a conflict.
-func (h *Host) sendEnd(ctx context.Context, link string, l *Lease) {
+func (h *Manager) sendEnd(ctx context.Context, link string, l *Lease) {
 	limit := releaseTime
 	if l.Lease.Address.Addr().Is4() {
 		limit = sendTime
@@ -113,14 +113,14 @@ func (h *Host) sendEnd(ctx context.Context, link string, l *Lease) {
 	if l.Conflict {
 		send = h.Decline
 	}
-	if err := send(ctx, link, l.Station, l.Lease); err != nil {
+	if err := send(ctx, link, l.Identity, l.Lease); err != nil {
 		h.log.WithField("pool", l.Lease.Address.Masked().String()).WithError(err).Infof("releasing %s at the DHCP server failed", l.Lease.Address.Addr())
 	}
 }
 
 // Drop releases all leases of a pool that is deleted, as far as time allows, and deletes their
 // records.
-func (b *Book) Drop(ctx context.Context) error {
+func (b *Table) Drop(ctx context.Context) error {
 	b.Lock()
 	left := b.All()
 	b.Unlock()
@@ -130,15 +130,15 @@ func (b *Book) Drop(ctx context.Context) error {
 	left = append(left, b.takeSaved(isReleaseDue)...)
 	b.Lock()
 	for _, l := range left {
-		l.Station.Gone = true
+		l.Identity.Gone = true
 	}
 	b.Unlock()
 	b.endAll(ctx, left)
-	return b.host.disk.DeletePrefix(ctx, b.key)
+	return b.manager.disk.DeletePrefix(ctx, b.key)
 }
 
 // endAll releases leases at their servers, as far as time allows.
-func (b *Book) endAll(ctx context.Context, left []*Lease) {
+func (b *Table) endAll(ctx context.Context, left []*Lease) {
 	end := time.Now().Add(returnTime)
 	g := errgroup.Group{}
 	g.SetLimit(extendAtOnce)

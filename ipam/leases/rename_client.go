@@ -21,8 +21,8 @@ func Seed(origin, key string) string {
 
 // WithKey returns the record under another client key. A host name that was the container's name follows.
 func (r Record) WithKey(key string) Record {
-	if r.Station.Name == NameOf(r.Key) && NameOf(key) != "" {
-		r.Station.Name = NameOf(key)
+	if r.Identity.Name == NameOf(r.Key) && NameOf(key) != "" {
+		r.Identity.Name = NameOf(key)
 	}
 	r.Key = key
 	return r
@@ -30,7 +30,7 @@ func (r Record) WithKey(key string) Record {
 
 // Rename gives a client's leases, in use or saved, another key. write stores their new records. It is called with the
 // pool's lock held, and if it fails, nothing changes.
-func (b *Book) Rename(from, to string, write func([]store.Record) error) error {
+func (b *Table) Rename(from, to string, write func([]store.Record) error) error {
 	b.records.Lock()
 	defer b.records.Unlock()
 	b.Lock()
@@ -40,11 +40,11 @@ func (b *Book) Rename(from, to string, write func([]store.Record) error) error {
 
 // Disown detaches a name from its leases. A saved one is released now. One in use gets a number as its key, and so is
 // released when its container stops.
-func (b *Book) Disown(ctx context.Context, key string) error {
+func (b *Table) Disown(ctx context.Context, key string) error {
 	b.records.Lock()
 	defer b.records.Unlock()
 	idle := b.deleteSavedLocked(ctx, func(r savedLease) bool { return r.Key == key })
-	idle = slices.DeleteFunc(idle, func(l *Lease) bool { return !b.host.mayReuse(l.Record) }) // a cloned disk has the original's
+	idle = slices.DeleteFunc(idle, func(l *Lease) bool { return !b.manager.mayReuse(l.Record) }) // a cloned disk has the original's
 	b.endAll(ctx, idle)
 	b.Lock()
 	defer b.Unlock()
@@ -52,13 +52,13 @@ func (b *Book) Disown(ctx context.Context, key string) error {
 		return nil
 	}
 	return b.renameLocked(key, b.Number(), func(records []store.Record) error {
-		_, err := b.host.disk.Write(ctx, store.Batch{Set: records})
+		_, err := b.manager.disk.Write(ctx, store.Batch{Set: records})
 		return err
 	})
 }
 
 // renameLocked implements [Book.Rename]. b.records and the pool's lock are held.
-func (b *Book) renameLocked(from, to string, write func([]store.Record) error) error {
+func (b *Table) renameLocked(from, to string, write func([]store.Record) error) error {
 	var inUse *Lease
 	var renamed []Record
 	for a, l := range b.leases {
@@ -77,7 +77,7 @@ func (b *Book) renameLocked(from, to string, write func([]store.Record) error) e
 	}
 	var records []store.Record
 	for _, r := range renamed {
-		value, err := json.Marshal(r.withDate(b.host.now()))
+		value, err := json.Marshal(r.withDate(b.manager.now()))
 		if err != nil {
 			return err
 		}
@@ -94,10 +94,10 @@ func (b *Book) renameLocked(from, to string, write func([]store.Record) error) e
 	}
 	if inUse != nil {
 		r := inUse.WithKey(to)
-		inUse.Key, inUse.Station = r.Key, r.Station
+		inUse.Key, inUse.Identity = r.Key, r.Identity
 		inUse.FirstRun = false // the user wants the new name to keep the address
-		b.Use(to)
-		b.Unuse(from)
+		b.MarkActive(to)
+		b.MarkInactive(from)
 	}
 	return nil
 }

@@ -33,14 +33,14 @@ func dueAt(l dhcp.Lease) time.Time {
 }
 
 // Wake signals that the time of the next extension may have changed.
-func (h *Host) Wake() { supervise.Wake(h.due) }
+func (h *Manager) Wake() { supervise.Wake(h.due) }
 
 // resumeCheckInterval is the time between checks whether the machine was suspended, the date was set, or a link's
 // carrier is back. Timers stand still while the machine is suspended.
 const resumeCheckInterval = 10 * time.Second
 
 // Run extends leases, each when it is due, until ctx ends.
-func (h *Host) Run(ctx context.Context) error {
+func (h *Manager) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	h.CheckResume()
@@ -62,7 +62,7 @@ func (h *Host) Run(ctx context.Context) error {
 }
 
 // Next returns the time of the next extension.
-func (h *Host) Next() (at time.Time, ok bool) {
+func (h *Manager) Next() (at time.Time, ok bool) {
 	for _, b := range h.books() {
 		b.Lock()
 		for a, l := range b.leases {
@@ -77,11 +77,11 @@ func (h *Host) Next() (at time.Time, ok bool) {
 
 // extendsLocked reports whether a lease is extended when due: not if that is already under way, and not
 // while its address is being assigned or released. The pool's lock is held.
-func (b *Book) extendsLocked(a netip.Addr, l *Lease) bool { return l.extending == nil && b.Settled(a) }
+func (b *Table) extendsLocked(a netip.Addr, l *Lease) bool { return l.extending == nil && b.Settled(a) }
 
 // ExtendDue starts to extend all leases that are due. A server that does not reply delays only the leases of its own
 // pool.
-func (h *Host) ExtendDue(ctx context.Context, running *sync.WaitGroup) {
+func (h *Manager) ExtendDue(ctx context.Context, running *sync.WaitGroup) {
 	for _, b := range h.books() {
 		if !b.anyDue(h.now()) {
 			continue
@@ -102,12 +102,12 @@ func (h *Host) ExtendDue(ctx context.Context, running *sync.WaitGroup) {
 }
 
 // extending marks a lease as being extended, and returns the function that does it.
-func (b *Book) extending(ctx context.Context, l *Lease) (run func()) {
+func (b *Table) extending(ctx context.Context, l *Lease) (run func()) {
 	ctx, stop := context.WithCancel(ctx)
 	done := make(chan struct{})
 	l.stop, l.extending = stop, done
 	return func() {
-		defer b.host.Wake()
+		defer b.manager.Wake()
 		defer close(done)
 		defer stop()
 		select {
@@ -123,7 +123,7 @@ func (b *Book) extending(ctx context.Context, l *Lease) (run func()) {
 }
 
 // anyDue reports whether a lease of the pool is due.
-func (b *Book) anyDue(now time.Time) bool {
+func (b *Table) anyDue(now time.Time) bool {
 	b.Lock()
 	defer b.Unlock()
 	for a, l := range b.leases {
@@ -135,8 +135,8 @@ func (b *Book) anyDue(now time.Time) bool {
 }
 
 // acquireRefused requests the address of a refused lease as a new lease. If that fails too, it returns the refusal.
-func (b *Book) acquireRefused(ctx context.Context, client dhcp.Identity, had dhcp.Lease, refusal error) (dhcp.Lease, error) {
-	got, err := b.host.AcquireAfter(ctx, b.link, client, had.Address.Addr(), b.subnet, func(offer dhcp.Lease) error {
+func (b *Table) acquireRefused(ctx context.Context, client dhcp.Identity, had dhcp.Lease, refusal error) (dhcp.Lease, error) {
+	got, err := b.manager.AcquireAfter(ctx, b.link, client, had.Address.Addr(), b.subnet, func(offer dhcp.Lease) error {
 		if !sameServer(had, offer) {
 			return dhcp.ErrNoOffer
 		}
@@ -151,17 +151,17 @@ func (b *Book) acquireRefused(ctx context.Context, client dhcp.Identity, had dhc
 // extend extends a lease. If the lease has expired, was refused or was lost by the server, it requests the same address
 // as a new lease. As long as the server that granted a lease replies, no other server can replace it before T2 (RFC
 // 2131, 4.4.5), because anybody on the LAN may reply.
-func (b *Book) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
+func (b *Table) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 	b.Lock()
-	had, client, again := l.Lease, l.Station, l.lostByServer || l.refused
+	had, client, again := l.Lease, l.Identity, l.lostByServer || l.refused
 	unconfirmed := l.unconfirmed
 	b.Unlock()
 	client.Running = true
-	age := b.host.now().Sub(had.Granted)
+	age := b.manager.now().Sub(had.Granted)
 	var silence error
 	anyServer := age >= had.Rebind
 	if age < had.Valid && !again {
-		got, err := b.host.Extend(ctx, b.link, client, had)
+		got, err := b.manager.Extend(ctx, b.link, client, had)
 		switch {
 		case errors.Is(err, dhcp.ErrSilent):
 			silence, anyServer = err, true // accept any server's offer, since dnsmasq also stays silent about a lease that it has lost
@@ -171,7 +171,7 @@ func (b *Book) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 			return got, err
 		}
 	}
-	got, err := b.host.AcquireAfter(ctx, b.link, client, had.Address.Addr(), b.subnet, func(offer dhcp.Lease) error {
+	got, err := b.manager.AcquireAfter(ctx, b.link, client, had.Address.Addr(), b.subnet, func(offer dhcp.Lease) error {
 		if anyServer || sameServer(had, offer) {
 			return nil
 		}
@@ -192,8 +192,8 @@ func (b *Book) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 // extendOne extends one lease. If the lease has expired or was refused, the container keeps using
 // the address, because nothing could take it away. The same address is then requested as a new
 // lease.
-func (b *Book) extendOne(ctx context.Context, l *Lease) {
-	h, a := b.host, l.Lease.Address.Addr()
+func (b *Table) extendOne(ctx context.Context, l *Lease) {
+	h, a := b.manager, l.Lease.Address.Addr()
 	got, err := b.extend(ctx, l)
 	if errors.Is(err, dhcp.ErrRefused) {
 		got, err = b.completeChange(ctx, l, err)
@@ -206,7 +206,7 @@ func (b *Book) extendOne(ctx context.Context, l *Lease) {
 	if !ok {
 		return
 	}
-	before, had, wasWithdrawn := old.Trouble, old.Lease, old.withdrawn()
+	before, had, wasWithdrawn := old.LastError, old.Lease, old.withdrawn()
 	subject, wasRefused := old.subject(), old.Refused()
 	log := h.log.WithField("pool", b.subnet.String())
 	switch {
@@ -229,15 +229,15 @@ func (b *Book) extendOne(ctx context.Context, l *Lease) {
 	if !sameServer(had, got) { // a new server has replaced the one that granted the lease
 		h.renewSoon(b.link, func(o *Lease) bool { return sameServer(o.Lease, had) })
 	}
-	b.LogChange(old.Record, Record{Key: old.Key, Station: old.Station, Lease: got})
+	b.LogChange(old.Record, Record{Key: old.Key, Identity: old.Identity, Lease: got})
 	b.warnOfChanges(had, got)
 	b.record(ctx, l)
-	h.RecordGrant(ctx, a, old.Station)
+	h.RecordGrant(ctx, a, old.Identity)
 }
 
 // applyRenewal notes the outcome of a renewal, and returns the lease as it was before and its new end. ok is false if
 // the address is being released.
-func (b *Book) applyRenewal(a netip.Addr, l *Lease, got dhcp.Lease, err error) (old Lease, ends time.Time, ok bool) {
+func (b *Table) applyRenewal(a netip.Addr, l *Lease, got dhcp.Lease, err error) (old Lease, ends time.Time, ok bool) {
 	b.Lock()
 	defer b.Unlock()
 	if b.leases[a] != l || !b.Settled(a) {
@@ -245,40 +245,40 @@ func (b *Book) applyRenewal(a netip.Addr, l *Lease, got dhcp.Lease, err error) (
 	}
 	old = *l
 	b.noteLocked(l, got, err)
-	return old, clock.Date(l.Expires(), b.host.now()), true
+	return old, clock.Date(l.Expires(), b.manager.now()), true
 }
 
 // record writes a lease to disk after the server has replied to a request to extend it. If that fails, the lease
 // is due again soon, which repeats the write.
-func (b *Book) record(ctx context.Context, l *Lease) {
+func (b *Table) record(ctx context.Context, l *Lease) {
 	ctx, cancel := context.WithTimeout(ctx, writeTime)
 	defer cancel()
 	err := b.Put(ctx, l)
 	if err != nil {
-		b.host.log.WithField("pool", b.subnet.String()).WithError(err).Debug("recording a lease failed")
+		b.manager.log.WithField("pool", b.subnet.String()).WithError(err).Debug("recording a lease failed")
 	}
 	b.Lock()
 	defer b.Unlock()
 	l.unrecorded = err != nil
-	retry := b.host.now().Add(l.least())
+	retry := b.manager.now().Add(l.least())
 	if l.unrecorded && retry.Before(l.Next) {
 		l.Next = retry
 	}
 }
 
 // noteLocked stores the result of an extension. The pool's lock is held.
-func (b *Book) noteLocked(l *Lease, got dhcp.Lease, err error) {
-	now := b.host.now()
+func (b *Table) noteLocked(l *Lease, got dhcp.Lease, err error) {
+	now := b.manager.now()
 	l.lostByServer = false // if the server still does not know the lease, the next request shows that
 	l.refused = errors.Is(err, dhcp.ErrRefused)
 	switch {
 	case err == nil:
-		l.Trouble = ""
+		l.LastError = ""
 		l.lost = false
 		l.Took(got)
 		b.countLocked(Counts{Extended: 1})
 	case l.refused:
-		l.Trouble, l.Next = "refused: "+err.Error(), now.Add(l.least())
+		l.LastError, l.Next = "refused: "+err.Error(), now.Add(l.least())
 		l.withdraw()
 		l.lost = true
 		b.countLocked(Counts{Refused: 1})
@@ -287,7 +287,7 @@ func (b *Book) noteLocked(l *Lease, got dhcp.Lease, err error) {
 		if !now.Before(end) {
 			end = l.Expires()
 		}
-		l.Trouble, l.Next = err.Error(), now.Add(max(end.Sub(now)/2, l.least()))
+		l.LastError, l.Next = err.Error(), now.Add(max(end.Sub(now)/2, l.least()))
 		b.countLocked(Counts{Silent: 1})
 	}
 	soon := now.Add(confirmPause)

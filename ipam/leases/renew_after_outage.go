@@ -5,7 +5,7 @@ import "time"
 // CheckResume ages leases by the time for which the machine was suspended. It renews the leases of a link that lost and
 // regained its carrier: the link may be in another LAN now, or the server may have restarted with the switch. Only one
 // call may run at a time.
-func (h *Host) CheckResume() {
+func (h *Manager) CheckResume() {
 	h.CountSuspend()
 	before := h.carrierChanges
 	h.carrierChanges = make(map[string]uint32, len(before))
@@ -22,7 +22,7 @@ func (h *Host) CheckResume() {
 }
 
 // renewSoon makes leases of a pool due now, extendAtOnce of them per second.
-func (b *Book) renewSoon(now time.Time, which func(*Lease) bool) {
+func (b *Table) renewSoon(now time.Time, which func(*Lease) bool) {
 	b.Lock()
 	defer b.Unlock()
 	n := 0
@@ -38,7 +38,7 @@ func (b *Book) renewSoon(now time.Time, which func(*Lease) bool) {
 }
 
 // renewSoon makes the matching leases of all pools of a link due.
-func (h *Host) renewSoon(link string, which func(*Lease) bool) {
+func (h *Manager) renewSoon(link string, which func(*Lease) bool) {
 	for _, b := range h.books() {
 		if h.SameLink(b.link, link) {
 			b.renewSoon(h.now(), which)

@@ -12,7 +12,7 @@ import (
 
 // A lease is saved if its container is gone and the server has not been told. Its record stays on disk, and it is
 // not extended. While no server replies, as after a power cut, a container may start with it (RFC 2131, 3.2 and 3.7;
-// RFC 8415, 18.2.3). [Book.ReleaseThrowaway] saves a lease although it tells the server.
+// RFC 8415, 18.2.3). [Book.ReleaseGenerated] saves a lease although it tells the server.
 
 const (
 	// maxSaved limits the saved leases of a pool.
@@ -53,18 +53,18 @@ func (l *Lease) withdrawn() bool { return l.Lease.Renew == 0 }
 // Unconfirmed reports whether no server has confirmed a lease since the host booted, or since it was reused.
 func (l *Lease) Unconfirmed() bool { return l.unconfirmed }
 
-// Retain makes a stored lease, whose address is bound to a container name, a saved lease. It returns false if the lease
+// Save makes a stored lease, whose address is bound to a container name, a saved lease. It returns false if the lease
 // cannot be reused.
-func (b *Book) Retain(l *Lease) bool {
-	if !l.usable(b.host.now()) {
+func (b *Table) Save(l *Lease) bool {
+	if !l.usable(b.manager.now()) {
 		return false
 	}
 	b.saved[l.Lease.Address.Addr()] = savedLease{Record: l.Record}
 	return true
 }
 
-// RetainFromShutdown is like [Book.Retain] for a lease whose container the engine stopped when it shut down.
-func (b *Book) RetainFromShutdown(l *Lease) bool {
+// SaveFromShutdown is like [Book.Retain] for a lease whose container the engine stopped when it shut down.
+func (b *Table) SaveFromShutdown(l *Lease) bool {
 	if !l.granted() {
 		return false
 	}
@@ -72,19 +72,19 @@ func (b *Book) RetainFromShutdown(l *Lease) bool {
 	return true
 }
 
-// Retained returns the saved leases that are bound to a name, by client key. They have dates, as for a record.
-func (b *Book) Retained() map[string]Record {
+// Saved returns the saved leases that are bound to a name, by client key. They have dates, as for a record.
+func (b *Table) Saved() map[string]Record {
 	all := map[string]Record{}
 	for _, r := range b.saved {
 		if !r.releaseDue {
-			all[r.Key] = r.withDate(b.host.now())
+			all[r.Key] = r.withDate(b.manager.now())
 		}
 	}
 	return all
 }
 
 // Last returns the lease of an address, whether it is in use or saved.
-func (b *Book) Last(a netip.Addr) (Record, bool) {
+func (b *Table) Last(a netip.Addr) (Record, bool) {
 	if b == nil {
 		return Record{}, false
 	}
@@ -96,22 +96,22 @@ func (b *Book) Last(a netip.Addr) (Record, bool) {
 }
 
 // Inherit saves a lease that its client had in another network, unless the address has a lease here.
-func (b *Book) Inherit(r Record) {
+func (b *Table) Inherit(r Record) {
 	a := r.Lease.Address.Addr()
 	_, saved := b.saved[a]
 	if b.subnet.Contains(a) && !saved && b.leases[a] == nil {
-		b.saved[a] = savedLease{Record: r.fromDate(b.host.now())}
+		b.saved[a] = savedLease{Record: r.fromDate(b.manager.now())}
 	}
 }
 
 // ForgetClient deletes the saved lease of a client, because a server has replied to that client.
-func (b *Book) ForgetClient(ctx context.Context, key string) {
+func (b *Table) ForgetClient(ctx context.Context, key string) {
 	b.forget(ctx, func(r savedLease) bool { return r.Key == key })
 }
 
 // ForgetAddress deletes the saved lease of an address that was assigned without it, in any pool on the same link.
-func (b *Book) ForgetAddress(ctx context.Context, a netip.Addr) {
-	for _, other := range b.host.books() {
+func (b *Table) ForgetAddress(ctx context.Context, a netip.Addr) {
+	for _, other := range b.manager.books() {
 		if other.Beside(b) {
 			other.ForgetIdle(ctx, a)
 		}
@@ -119,8 +119,8 @@ func (b *Book) ForgetAddress(ctx context.Context, a netip.Addr) {
 }
 
 // pruneSaved deletes the saved leases that have expired and, if there are too many, the one that expires next.
-func (b *Book) pruneSaved(ctx context.Context) {
-	limit := b.host.now()
+func (b *Table) pruneSaved(ctx context.Context) {
+	limit := b.manager.now()
 	b.Lock()
 	if len(b.saved) > maxSaved {
 		var first time.Time
@@ -141,7 +141,7 @@ func (b *Book) pruneSaved(ctx context.Context) {
 }
 
 // forget deletes the matching saved leases, without telling the server.
-func (b *Book) forget(ctx context.Context, match func(savedLease) bool) {
+func (b *Table) forget(ctx context.Context, match func(savedLease) bool) {
 	if !b.hasSaved(match) {
 		return
 	}
@@ -151,7 +151,7 @@ func (b *Book) forget(ctx context.Context, match func(savedLease) bool) {
 }
 
 // hasSaved reports whether a saved lease matches. It takes the pool's lock.
-func (b *Book) hasSaved(match func(savedLease) bool) bool {
+func (b *Table) hasSaved(match func(savedLease) bool) bool {
 	b.Lock()
 	defer b.Unlock()
 	for _, r := range b.saved {
@@ -163,7 +163,7 @@ func (b *Book) hasSaved(match func(savedLease) bool) bool {
 }
 
 // takeSaved removes the matching saved leases from memory, and returns them. It takes the pool's lock.
-func (b *Book) takeSaved(match func(savedLease) bool) (taken []*Lease) {
+func (b *Table) takeSaved(match func(savedLease) bool) (taken []*Lease) {
 	b.Lock()
 	defer b.Unlock()
 	for a, r := range b.saved {
@@ -176,7 +176,7 @@ func (b *Book) takeSaved(match func(savedLease) bool) (taken []*Lease) {
 }
 
 // deleteSavedLocked deletes the matching saved leases and their records, and returns them. b.records is locked.
-func (b *Book) deleteSavedLocked(ctx context.Context, match func(savedLease) bool) []*Lease {
+func (b *Table) deleteSavedLocked(ctx context.Context, match func(savedLease) bool) []*Lease {
 	taken := b.takeSaved(match)
 	for _, l := range taken {
 		b.deleteRecord(ctx, l.Lease.Address.Addr())
@@ -192,12 +192,12 @@ var errServerAnswers = errors.New("a DHCP server answers")
 // sendDueReleases releases the saved leases that are not bound to a container name, if a server replies to the
 // client. Otherwise it returns the error of the request. Without the releases, the server would refuse those addresses
 // to other clients of this host.
-func (b *Book) sendDueReleases(ctx context.Context, s dhcp.Identity, want netip.Addr) error {
+func (b *Table) sendDueReleases(ctx context.Context, s dhcp.Identity, want netip.Addr) error {
 	if !b.hasSaved(isReleaseDue) {
 		return nil
 	}
 	s.Insist = nil // any offer will do, and insisting would take a lease
-	_, err := b.host.AcquireAfter(ctx, b.link, s, want, b.subnet, func(dhcp.Lease) error { return errServerAnswers })
+	_, err := b.manager.AcquireAfter(ctx, b.link, s, want, b.subnet, func(dhcp.Lease) error { return errServerAnswers })
 	if !errors.Is(err, errServerAnswers) && !errors.Is(err, dhcp.ErrRefused) {
 		return err
 	}
@@ -211,13 +211,13 @@ func (b *Book) sendDueReleases(ctx context.Context, s dhcp.Identity, want netip.
 
 // Assume adds a lease for a reserved address although no server has granted it. The lease has expired from the start,
 // so the renewal loop requests the address until a server replies. silence is why no server was reached.
-func (b *Book) Assume(key string, a netip.Addr, silence error) *Lease {
+func (b *Table) Assume(key string, a netip.Addr, silence error) *Lease {
 	const valid = leaseFraction * extendPause // the shortest time with which requests are extendPause apart
-	now := b.host.now()
+	now := b.manager.now()
 	expired := dhcp.Lease{Address: netip.PrefixFrom(a, b.subnet.Bits()), Granted: now.Add(-valid), Valid: valid}
 	l := &Lease{
 		Record: Record{Version: store.RecordVersion, Key: key, Lease: expired},
-		Next:   now.Add(confirmPause), Trouble: "reserved, but not leased yet: " + silence.Error(),
+		Next:   now.Add(confirmPause), LastError: "reserved, but not leased yet: " + silence.Error(),
 		acknowledged: true, unconfirmed: true, ended: true,
 	}
 	b.Add(l)

@@ -26,9 +26,9 @@ func slotDUID(key string) []byte {
 }
 
 // OfSlot reports whether the client of a lease is the one that all nodes use for a slot.
-func (r Record) OfSlot() bool { return bytes.Equal(r.Station.DUID, slotDUID(r.Key)) }
+func (r Record) OfSlot() bool { return bytes.Equal(r.Identity.DUID, slotDUID(r.Key)) }
 
 // mayReuse reports whether the client of a lease is one of this host or of a slot.
-func (h *Host) mayReuse(r Record) bool {
-	return bytes.Equal(r.Station.DUID, h.DUID()) || r.OfSlot()
+func (h *Manager) mayReuse(r Record) bool {
+	return bytes.Equal(r.Identity.DUID, h.DUID()) || r.OfSlot()
 }

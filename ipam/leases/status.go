@@ -20,12 +20,12 @@ type Status struct {
 
 // LeaseStatus is one lease.
 type LeaseStatus struct {
-	Address netip.Addr `json:"address"`
-	Name    string     `json:"name,omitempty"` // the container's name, if known
-	MAC     string     `json:"mac"`
-	Lease   dhcp.Lease `json:"lease"` // the lease as the server granted it
-	Expires time.Time  `json:"expires"`
-	Trouble string     `json:"trouble,omitempty"` // why the last extension failed
+	Address   netip.Addr `json:"address"`
+	Name      string     `json:"name,omitempty"` // the container's name, if known
+	MAC       string     `json:"mac"`
+	Lease     dhcp.Lease `json:"lease"` // the lease as the server granted it
+	Expires   time.Time  `json:"expires"`
+	LastError string     `json:"trouble,omitempty"` // why the last extension failed
 	// Refused means that the server has taken the address back, and Explicit that the container has it by --ip.
 	Refused  bool `json:"refused,omitempty"`
 	Explicit bool `json:"explicit,omitempty"`
@@ -39,14 +39,14 @@ func (l *Lease) Refused() bool { return l.lost }
 // subject names a lease in the log: its address, and its container if that is known.
 func (r Record) subject() string {
 	address := r.Lease.Address.Addr().String()
-	if name := cmp.Or(NameOf(r.Key), r.Station.Name); name != "" {
+	if name := cmp.Or(NameOf(r.Key), r.Identity.Name); name != "" {
 		return address + " (container " + name + ")"
 	}
 	return address
 }
 
 // Router returns the router that the server named last, or "" if it cannot be used.
-func (b *Book) Router() string {
+func (b *Table) Router() string {
 	var last dhcp.Lease
 	for _, l := range b.leases {
 		if l.Lease.Granted.After(last.Granted) && b.subnet.Contains(l.Lease.Router) {
@@ -69,16 +69,16 @@ func clientIDText(id []byte) string {
 }
 
 // Status lists the leases. It returns nil for a nil Book.
-func (b *Book) Status() *Status {
+func (b *Table) Status() *Status {
 	if b == nil {
 		return nil
 	}
 	s := &Status{Link: b.link, Counts: b.Counts, Leases: []LeaseStatus{}}
 	for _, l := range b.leases {
-		dated := l.withDate(b.host.now())
+		dated := l.withDate(b.manager.now())
 		s.Leases = append(s.Leases, LeaseStatus{
-			Address: l.Lease.Address.Addr(), Name: NameOf(l.Key), MAC: net.HardwareAddr(l.Station.MAC[:]).String(),
-			Lease: dated.Lease, Expires: dated.expires(), Trouble: l.Trouble, ClientIDText: clientIDText(l.Station.ClientID),
+			Address: l.Lease.Address.Addr(), Name: NameOf(l.Key), MAC: net.HardwareAddr(l.Identity.MAC[:]).String(),
+			Lease: dated.Lease, Expires: dated.expires(), LastError: l.LastError, ClientIDText: clientIDText(l.Identity.ClientID),
 			Refused: l.Refused(), Explicit: l.Explicit,
 		})
 	}

@@ -33,7 +33,7 @@ const (
 
 // unansweredLately reports whether the servers of a link failed to reply to a recent request that waited for the full
 // timeout.
-func (h *Host) unansweredLately(link string, six bool) bool {
+func (h *Manager) unansweredLately(link string, six bool) bool {
 	h.unansweredMu.Lock()
 	defer h.unansweredMu.Unlock()
 	was := h.unansweredBy[serverGroup{link, six}]
@@ -41,19 +41,19 @@ func (h *Host) unansweredLately(link string, six bool) bool {
 }
 
 // Silence returns the error of the pool's last request if that request is recent and got no reply.
-func (b *Book) Silence() error {
-	if b.host.now().Sub(b.silentAt) >= silentTime {
+func (b *Table) Silence() error {
+	if b.manager.now().Sub(b.silentAt) >= silentTime {
 		return nil
 	}
 	return b.silence
 }
 
 // Silent records that no server replied to a request.
-func (b *Book) Silent(err error) { b.silence, b.silentAt = err, b.host.now() }
+func (b *Table) Silent(err error) { b.silence, b.silentAt = err, b.manager.now() }
 
 // noteAnswer records whether the servers of a link replied to a request; short means that the request had a short
 // timeout. Servers that reply again may have lost their leases, so all leases granted before the outage are renewed.
-func (h *Host) noteAnswer(link string, six bool, err error, short bool) {
+func (h *Manager) noteAnswer(link string, six bool, err error, short bool) {
 	now, by := h.now(), serverGroup{link, six}
 	h.unansweredMu.Lock()
 	was := h.unansweredBy[by]
@@ -88,5 +88,5 @@ func (h *Host) noteAnswer(link string, six bool, err error, short bool) {
 
 // unanswered reports whether the last request to extend a lease got no reply.
 func (l *Lease) unanswered() bool {
-	return l.Trouble != "" && !l.refused
+	return l.LastError != "" && !l.refused
 }

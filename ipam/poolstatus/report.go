@@ -83,9 +83,9 @@ type AddressChange struct {
 	Reason    string     `json:"reason"`
 }
 
-// KeptName is a name that had an address in a removed network. It gets that address again in a network with the same
+// SavedBinding is a name that had an address in a removed network. It gets that address again in a network with the same
 // subnet and parent.
-type KeptName struct {
+type SavedBinding struct {
 	Name    string     `json:"name"`
 	Address netip.Addr `json:"address"`
 	Pool    string     `json:"pool"`
@@ -129,14 +129,14 @@ const NoName = "--ip"
 
 // pool bundles the configuration, the allocator, the claim cache and the lease table of a pool.
 type pool struct {
-	*poolconfig.Terms
-	*allocator.Book
-	claims *etcdclaims.Book
-	leases *leases.Book
+	*poolconfig.Config
+	*allocator.Allocator
+	claims *etcdclaims.Cache
+	leases *leases.Table
 }
 
 // Of returns the status of a pool, without stranded addresses.
-func Of(t *poolconfig.Terms, b *allocator.Book, c *etcdclaims.Book, l *leases.Book) Pool {
+func Of(t *poolconfig.Config, b *allocator.Allocator, c *etcdclaims.Cache, l *leases.Table) Pool {
 	p := pool{t, b, c, l}
 	list := p.IDs()
 	st := Pool{

@@ -44,8 +44,8 @@ func New(s Store, hasNetwork func(id string) bool) *Table {
 	return &Table{store: s, hasNetwork: hasNetwork, names: map[string]history{}}
 }
 
-// Readable returns an error if a record cannot be decoded.
-func Readable(ctx context.Context, s Store) error { return New(s, nil).Load(ctx) }
+// CheckRecords returns an error if a record cannot be decoded.
+func CheckRecords(ctx context.Context, s Store) error { return New(s, nil).Load(ctx) }
 
 // Load reads the records.
 func (t *Table) Load(ctx context.Context) error {

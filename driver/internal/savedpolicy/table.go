@@ -84,8 +84,8 @@ type Table struct {
 // New returns an empty table; [Table.Load] reads the records.
 func New(s Store) *Table { return &Table{store: s, entries: map[string]entry{}} }
 
-// Readable returns an error if a record cannot be decoded.
-func Readable(ctx context.Context, s Store) error { return New(s).Load(ctx) }
+// CheckRecords returns an error if a record cannot be decoded.
+func CheckRecords(ctx context.Context, s Store) error { return New(s).Load(ctx) }
 
 // Load reads the records.
 func (t *Table) Load(ctx context.Context) error {

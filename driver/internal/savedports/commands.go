@@ -26,7 +26,7 @@ func (t *Table) CheckFree(networks Networks, name string, requested []record.Map
 			if owner == name || networks[id].Options.Gateway4 == record.GatewayRouted {
 				continue
 			}
-			if err := publish.CheckRemembered(requested, list, owner); err != nil {
+			if err := publish.CheckSavedPorts(requested, list, owner); err != nil {
 				return err
 			}
 		}
@@ -66,7 +66,7 @@ func (t *Table) Publish(ctx context.Context, name string, results []Published, a
 func (s *state) displaceRemoved(name string, mappings []record.Mapping) {
 	for _, k := range maps.Clone(s.removed) {
 		for _, m := range k.Ports {
-			sameHostPort := !k.Exposure.Routed4 && publish.CheckRemembered(mappings, []record.Mapping{m}, k.Name) != nil
+			sameHostPort := !k.Exposure.Routed4 && publish.CheckSavedPorts(mappings, []record.Mapping{m}, k.Name) != nil
 			if sameHostPort || k.Name == name && slices.Contains(mappings, m) {
 				s.deleteSaved(k.Name, m)
 			}

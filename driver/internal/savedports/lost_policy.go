@@ -10,7 +10,7 @@ import (
 )
 
 // A policy of `weft policy set` does not always return to its network's successor: see package savedpolicy. A
-// [record.KeptPorts] without a container name and ports has the policy's text, so that the status can warn of that.
+// [record.RemovedNetworkPorts] without a container name and ports has the policy's text, so that the status can warn of that.
 
 // LostPolicyTime is how long the status warns of a lost policy.
 const LostPolicyTime = 30 * 24 * time.Hour
@@ -31,18 +31,18 @@ func policyByCommand(n Network) string {
 
 // policyMissing reports whether a removed network had a policy from `weft policy set`, and n has neither the same
 // policy in its options nor any from that command.
-func policyMissing(k record.KeptPorts, n Network) bool {
+func policyMissing(k record.RemovedNetworkPorts, n Network) bool {
 	return k.Policy != "" && n.PolicySet == 0 && policyText(n.Options.Policy) != k.Policy
 }
 
 // precedes reports whether a record holds only a policy, and n was created later with the same parent and subnet.
-func precedes(k record.KeptPorts, n Network) bool {
+func precedes(k record.RemovedNetworkPorts, n Network) bool {
 	return len(k.Ports) == 0 && samePlace(k, n) && !n.Created.Before(k.Removed)
 }
 
 // savePolicy saves the policy in own, the record of a network that is being removed. It deletes the earlier policies
 // that the network had got back or replaced.
-func (s *state) savePolicy(n Network, own record.KeptPorts) {
+func (s *state) savePolicy(n Network, own record.RemovedNetworkPorts) {
 	name := s.networkNames[n.ID]
 	settled := map[string]bool{name: n.PolicySet != 0} // by network name
 	for key, k := range s.removed {
@@ -54,7 +54,7 @@ func (s *state) savePolicy(n Network, own record.KeptPorts) {
 		}
 	}
 	if own.Policy == "" { // No newer record hides the policies that these names had on other subnets.
-		maps.DeleteFunc(s.removed, func(key string, k record.KeptPorts) bool {
+		maps.DeleteFunc(s.removed, func(key string, k record.RemovedNetworkPorts) bool {
 			owner := s.removedName(key)
 			return len(k.Ports) == 0 && owner != "" && settled[owner]
 		})
@@ -68,7 +68,7 @@ func (s *state) savePolicy(n Network, own record.KeptPorts) {
 // name is that network's name, if it is known.
 func (t *Table) LostPolicy(n Network) (text, name string) {
 	s := t.state.Load()
-	var last record.KeptPorts
+	var last record.RemovedNetworkPorts
 	for key, k := range s.removed {
 		if precedes(k, n) && t.now().Before(k.Expires) && k.Removed.After(last.Removed) {
 			last = k

@@ -20,7 +20,7 @@ func (t *Table) SetNetworkName(ctx context.Context, network, name string) error 
 
 // networkOfKey returns the network's ID in a result of [removedKey].
 func networkOfKey(key string) string {
-	id, _, _ := strings.Cut(strings.TrimPrefix(key, record.KeptPortsPrefix), "/")
+	id, _, _ := strings.Cut(strings.TrimPrefix(key, record.RemovedNetworkPortsPrefix), "/")
 	return id
 }
 
@@ -39,7 +39,7 @@ func (s *state) pruneNetworkNames(existing Networks) {
 // RemovedPolicies returns the last lost policy of each network name, sorted by that name.
 func (t *Table) RemovedPolicies(networks Networks) (list []status.RemovedPolicy) {
 	s := t.state.Load()
-	last := map[string]record.KeptPorts{}
+	last := map[string]record.RemovedNetworkPorts{}
 	for key, k := range s.removed {
 		name := s.removedName(key)
 		if name != "" && len(k.Ports) == 0 && t.now().Before(k.Expires) && k.Removed.After(last[name].Removed) {

@@ -21,7 +21,7 @@ const (
 )
 
 // prefixes has the kinds of records in the order in which they are written.
-var prefixes = []string{namePrefix, fixedPrefix, GrantsPrefix, record.RememberedPrefix, record.KeptPortsPrefix}
+var prefixes = []string{namePrefix, fixedPrefix, GrantsPrefix, record.SavedPortsPrefix, record.RemovedNetworkPortsPrefix}
 
 // grantsRecord has the grants of one container name.
 type grantsRecord struct {
@@ -54,8 +54,8 @@ func (t *Table) Load(ctx context.Context) error {
 	return err
 }
 
-// Readable returns an error if a record cannot be decoded.
-func Readable(ctx context.Context, from Store) error {
+// CheckRecords returns an error if a record cannot be decoded.
+func CheckRecords(ctx context.Context, from Store) error {
 	_, err := read(ctx, from)
 	return err
 }
@@ -94,12 +94,12 @@ func (s *state) decode(prefix string, r store.Record) (err error) {
 		var rec grantsRecord
 		err = store.Decode(r.Key, r.Value, &rec)
 		s.grants[id] = rec.Grants
-	case record.RememberedPrefix:
-		var rec record.Remembered
+	case record.SavedPortsPrefix:
+		var rec record.SavedPorts
 		err = store.Decode(r.Key, r.Value, &rec)
 		s.saved[id] = rec.Ports
-	case record.KeptPortsPrefix:
-		var rec record.KeptPorts
+	case record.RemovedNetworkPortsPrefix:
+		var rec record.RemovedNetworkPorts
 		err = store.Decode(r.Key, r.Value, &rec)
 		s.removed[r.Key] = rec
 	}
@@ -118,7 +118,7 @@ func (s *state) encode() (map[string]string, error) {
 		records[GrantsPrefix+name] = grantsRecord{Version: store.RecordVersion, Grants: grants}
 	}
 	for id, ports := range s.saved {
-		records[record.RememberedPrefix+id] = record.Remembered{Version: store.RecordVersion, Ports: ports}
+		records[record.SavedPortsPrefix+id] = record.SavedPorts{Version: store.RecordVersion, Ports: ports}
 	}
 	for key, k := range s.removed {
 		records[key] = k

@@ -31,7 +31,7 @@ func (t *Table) RemoveNetwork(ctx context.Context, n Network, others Networks, k
 		earlier = append(earlier, other.Created)
 	}
 	removed := clock.NotBefore(now, earlier...)
-	k := record.KeptPorts{
+	k := record.RemovedNetworkPorts{
 		Version: store.RecordVersion, Subnets: n.pools(), Parent: n.Scope, Exposure: n.Options.Exposure(),
 		Policy: policyByCommand(n), Removed: removed, Expires: now.Add(keep),
 	}
@@ -73,12 +73,12 @@ func (t *Table) LastRemoval() time.Time {
 // removedKey returns the store key of a removed network's ports for a container name. The key includes the network's
 // creation time, because a swarm creates its networks on a node again under the same ID.
 func removedKey(n Network, name string) string {
-	return fmt.Sprintf("%s%s/%d/%s", record.KeptPortsPrefix, n.ID, n.Created.UnixNano(), name)
+	return fmt.Sprintf("%s%s/%d/%s", record.RemovedNetworkPortsPrefix, n.ID, n.Created.UnixNano(), name)
 }
 
 // pruneRemoved deletes the expired records of removed networks, and the oldest if there are too many.
 func (s *state) pruneRemoved(now time.Time) {
-	maps.DeleteFunc(s.removed, func(_ string, k record.KeptPorts) bool { return !now.Before(k.Expires) })
+	maps.DeleteFunc(s.removed, func(_ string, k record.RemovedNetworkPorts) bool { return !now.Before(k.Expires) })
 	keys := slices.Sorted(maps.Keys(s.removed))
 	slices.SortStableFunc(keys, func(a, b string) int { return s.removed[b].Removed.Compare(s.removed[a].Removed) })
 	for _, key := range keys[min(len(keys), MaxRemoved):] {
@@ -87,11 +87,11 @@ func (s *state) pruneRemoved(now time.Time) {
 }
 
 // samePlace reports whether a network has the parent and a subnet of a removed one. It may still be another network.
-func samePlace(k record.KeptPorts, n Network) bool {
+func samePlace(k record.RemovedNetworkPorts, n Network) bool {
 	return n.Scope == k.Parent && slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return slices.Contains(k.Subnets, s.Pool) })
 }
 
-func offeredOn(k record.KeptPorts, n Network) bool {
+func offeredOn(k record.RemovedNetworkPorts, n Network) bool {
 	return len(k.Ports) > 0 && n.Options.Egress == record.EgressDriver && samePlace(k, n)
 }
 
@@ -105,7 +105,7 @@ func (s *state) removedKeysFor(n Network, now time.Time) (keys []string) {
 	return keys
 }
 
-func hasMapping(k record.KeptPorts, name string, m record.Mapping) bool {
+func hasMapping(k record.RemovedNetworkPorts, name string, m record.Mapping) bool {
 	return k.Name == name && slices.Contains(k.Ports, m)
 }
 
@@ -124,14 +124,14 @@ func (s *state) deleteFromRemoved(key, name string, m record.Mapping) {
 }
 
 // Status lists the ports of removed networks, sorted by container name.
-func (t *Table) Status(networks Networks) (list []status.KeptPorts) {
+func (t *Table) Status(networks Networks) (list []status.RemovedNetworkPorts) {
 	s := t.state.Load()
 	ids := slices.Sorted(maps.Keys(networks))
 	for key, k := range s.removed {
 		if len(k.Ports) == 0 || !t.now().Before(k.Expires) {
 			continue
 		}
-		shown := status.KeptPorts{
+		shown := status.RemovedNetworkPorts{
 			Container: k.Name, Ports: publish.Texts(k.Ports), Subnets: k.Subnets, Parent: k.Parent, Expires: k.Expires, LostPolicy: k.Policy,
 		}
 		for _, id := range ids {
@@ -151,14 +151,14 @@ func (t *Table) Status(networks Networks) (list []status.KeptPorts) {
 		}
 		list = append(list, shown)
 	}
-	slices.SortFunc(list, func(a, b status.KeptPorts) int {
+	slices.SortFunc(list, func(a, b status.RemovedNetworkPorts) int {
 		return cmp.Or(cmp.Compare(a.Container, b.Container), a.Expires.Compare(b.Expires))
 	})
 	return list
 }
 
 // returnsOn reports whether all ports of a record open when their container starts on a network with the same groups.
-func (s *state) returnsOn(networks Networks, k record.KeptPorts, network string) bool {
+func (s *state) returnsOn(networks Networks, k record.RemovedNetworkPorts, network string) bool {
 	for _, g := range s.grants[k.Name] {
 		matches := func(o origin) bool {
 			_, err := s.findOrigin(networks, g, record.Endpoint{Network: network, Groups: o.Groups})

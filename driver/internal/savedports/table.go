@@ -57,7 +57,7 @@ type Table struct {
 // state has the contents of all records.
 type state struct {
 	saved   map[string]map[string][]record.Mapping // the ports of existing networks, by network ID and container name
-	removed map[string]record.KeptPorts            // the ports and policies of removed networks, by store key
+	removed map[string]record.RemovedNetworkPorts  // the ports and policies of removed networks, by store key
 	grants  map[string][]*grant                    // by container name
 	fixed   map[string][]netip.Prefix              // the subnets that the user wrote, by network ID
 
@@ -73,7 +73,7 @@ func New(s Store, now func() time.Time, hasEndpoint func(id string) bool) *Table
 
 func newState() *state {
 	return &state{
-		saved: map[string]map[string][]record.Mapping{}, removed: map[string]record.KeptPorts{},
+		saved: map[string]map[string][]record.Mapping{}, removed: map[string]record.RemovedNetworkPorts{},
 		grants: map[string][]*grant{}, fixed: map[string][]netip.Prefix{}, networkNames: map[string]string{},
 	}
 }

@@ -85,7 +85,7 @@ func (x names) part(s datapath.State, want bool) datapath.State {
 			unrecorded := x.unrecorded.have(r.Via) || toContainer(r) && x.unrecorded.have(r.To.Addr())
 			return ((x.tables[r.Table] || x.links[r.Link]) && !unrecorded) == want
 		}),
-		Shortcuts: filter(s.Shortcuts, func(c datapath.FastPath) bool {
+		FastPaths: filter(s.FastPaths, func(c datapath.FastPath) bool {
 			return ((x.links[c.Tunnel] || x.links[c.Link]) && !x.unrecorded.links[c.Link]) == want
 		}),
 		ServicePorts: filter(s.ServicePorts, func(p datapath.ServicePort) bool {

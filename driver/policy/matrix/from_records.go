@@ -16,7 +16,7 @@ func Of(n record.Network, here []record.Endpoint) Network {
 	v.LocalGroups = n.Mode == record.ModeRouted
 	v.RoutedSubnets = n.RoutedSubnets()
 	if n.Options.Via.Set() {
-		v.WayOut = n.Options.Via.String()
+		v.EgressGateway = n.Options.Via.String()
 	}
 	v.EngineEgress = n.Options.Egress == record.EgressEngine && !n.Internal
 	if n.PolicySet != 0 {

@@ -81,7 +81,7 @@ func Ask(list []Network, q Question) (Answer, error) {
 		together = apart
 	}
 	if len(together) == 0 {
-		return a, missing(list, q)
+		return a, unknownPeerError(list, q)
 	}
 	switch across, err := acrossOverlappingNetworks(together, q); {
 	case err != nil:
@@ -91,7 +91,7 @@ func Ask(list []Network, q Question) (Answer, error) {
 		return a, nil
 	}
 	for _, s := range together {
-		if s.network.WayOut != "" && s.from.Member != s.to.Member {
+		if s.network.EgressGateway != "" && s.from.Member != s.to.Member {
 			return a, s.network.errEgressGateway()
 		}
 		p, err := policy.Parse(s.network.Policy)
@@ -174,8 +174,8 @@ func (n Network) Title() string {
 	return n.ID[:min(len(n.ID), 12)]
 }
 
-// missing returns an error that names the source or destination of the query that no network knows.
-func missing(list []Network, q Question) error {
+// unknownPeerError returns an error that names the source or destination of the query that no network knows.
+func unknownPeerError(list []Network, q Question) error {
 	for _, word := range []string{q.From, q.To} {
 		if !slices.ContainsFunc(list, func(n Network) bool { _, ok := n.find(word); return ok }) {
 			return fmt.Errorf("%s: not a container, group or address of any network on this host; see weft policy show NETWORK", word)

@@ -36,10 +36,10 @@ type Network struct {
 	RoutedSubnets []netip.Prefix `json:"routedSubnets,omitempty"`
 	// OnLink has the host's public on-link IPv6 prefixes, if the policy tells lan from internet.
 	OnLink []netip.Prefix `json:"onLink,omitempty"`
-	// WayOut is the value of the option egress if traffic leaves through an egress gateway container. Such a network
+	// EgressGateway is the value of the option egress if traffic leaves through an egress gateway container. Such a network
 	// has no policy.
-	WayOut  string   `json:"wayOut,omitempty"`
-	Members []Member `json:"members"`
+	EgressGateway string   `json:"wayOut,omitempty"`
+	Members       []Member `json:"members"`
 	// Twins has the IDs of the overlapping networks, which use the same addresses on other Ethernet segments.
 	Twins []string `json:"twins,omitempty"`
 }
@@ -78,7 +78,7 @@ const noGroup = "(no group)"
 // Matrix returns a cell for each pair of parties: the groups that containers or rules have, this host, and the
 // addresses outside the network. There are no cells between two outside parties.
 func (n Network) Matrix() ([]Cell, error) {
-	if n.WayOut != "" {
+	if n.EgressGateway != "" {
 		return nil, n.errEgressGateway()
 	}
 	p, err := policy.Parse(n.Policy)
@@ -107,7 +107,7 @@ func (n Network) Matrix() ([]Cell, error) {
 // policy.
 func (n Network) errEgressGateway() error {
 	return fmt.Errorf("network %s: has no policy, because with egress=%s the host and the LAN are closed and that container decides the rest; "+
-		"use weft explain FROM TO", n.Title(), n.WayOut)
+		"use weft explain FROM TO", n.Title(), n.EgressGateway)
 }
 
 // parties returns the rows of the matrix: each group, each combination of groups that a container has, and then the

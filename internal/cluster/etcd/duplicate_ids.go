@@ -72,11 +72,11 @@ func (e *Etcd) hasDuplicate() bool {
 	return false
 }
 
-// Troubles returns a warning for each ID under which several hosts write.
-func (e *Etcd) Troubles() []cluster.Trouble {
+// Warnings returns a warning for each ID under which several hosts write.
+func (e *Etcd) Warnings() []cluster.Warning {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	found := map[string]cluster.Trouble{}
+	found := map[string]cluster.Warning{}
 	for key, t := range e.moves {
 		since, ok := t.duplicate(e.Table.Now())
 		id := key[strings.LastIndexByte(key, '/')+1:]
@@ -87,7 +87,7 @@ func (e *Etcd) Troubles() []cluster.Trouble {
 		for _, a := range t.addrs {
 			places = append(places, a.String())
 		}
-		found[id] = cluster.DuplicateTrouble(id, since, places)
+		found[id] = cluster.DuplicateIDWarning(id, since, places)
 	}
-	return slices.SortedFunc(maps.Values(found), func(a, b cluster.Trouble) int { return strings.Compare(a.Peer, b.Peer) })
+	return slices.SortedFunc(maps.Values(found), func(a, b cluster.Warning) int { return strings.Compare(a.Peer, b.Peer) })
 }

@@ -47,7 +47,7 @@ func TestEtcdReportsDuplicateIDWithoutFloodingStore(t *testing.T) {
 	duplicate.run(t)
 	waittest.Until(t, "all tell of it", func() bool {
 		for _, h := range []*etcdHost{hosts[0], hosts[1], duplicate} {
-			list := h.transport.Troubles()
+			list := h.transport.Warnings()
 			if len(list) != 1 || !list[0].Duplicate || list[0].Peer != "hosts 192.0.2.2 and 192.0.2.9" || !strings.Contains(list[0].Reason, "one ID, id-2") {
 				return false
 			}

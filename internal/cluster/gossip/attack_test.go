@@ -50,7 +50,7 @@ func TestForgedPacketDoesNotStopAdvertisements(t *testing.T) {
 						}
 					}
 				}
-				within(t, 5*time.Second, "it is told", func() bool { return len(a.Troubles()) > 0 && len(b.Troubles()) > 0 })
+				within(t, 5*time.Second, "it is told", func() bool { return len(a.Warnings()) > 0 && len(b.Warnings()) > 0 })
 				churn(t, []*node{a, b}, 5, 4)
 			})
 		})
@@ -69,7 +69,7 @@ func TestFloodOfForgedMessagesDoesNotFillLog(t *testing.T) {
 		if n := len(x.logged("")); n > 32+5 {
 			t.Errorf("%d lines", n)
 		}
-		if n := len(x.Troubles()); n > maxWarnings {
+		if n := len(x.Warnings()); n > maxWarnings {
 			t.Errorf("%d troubles", n)
 		}
 	})

@@ -22,10 +22,10 @@ type duplicate struct {
 }
 
 // duplicatesLocked returns a warning for each ID that several hosts have, this host included; mu is held.
-func (g *Gossip) duplicatesLocked() (list []cluster.Trouble) {
+func (g *Gossip) duplicatesLocked() (list []cluster.Warning) {
 	for _, name := range slices.Sorted(maps.Keys(g.duplicates)) {
 		if t := g.duplicates[name]; time.Since(t.since) > duplicatePause {
-			list = append(list, cluster.DuplicateTrouble(g.id, t.since, []string{place(g.name, g.bind.Addr().String()), place(t.name, t.addr)}))
+			list = append(list, cluster.DuplicateIDWarning(g.id, t.since, []string{place(g.name, g.bind.Addr().String()), place(t.name, t.addr)}))
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(g.peers)) {
@@ -41,7 +41,7 @@ func (g *Gossip) duplicatesLocked() (list []cluster.Trouble) {
 			}
 		}
 		if len(places) > 1 {
-			list = append(list, cluster.DuplicateTrouble(id, since, places))
+			list = append(list, cluster.DuplicateIDWarning(id, since, places))
 		}
 	}
 	return list

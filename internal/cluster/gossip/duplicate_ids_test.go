@@ -26,7 +26,7 @@ func TestGossipReportsDuplicateIDOnAllHosts(t *testing.T) {
 		})
 		t.Log(duplicate.logged("one ID"))
 		for _, x := range all {
-			list := x.Troubles()
+			list := x.Warnings()
 			if len(list) != 1 || !list[0].Duplicate ||
 				!strings.Contains(list[0].Peer, "host-1 at "+duplicate.addr.String()) ||
 				!strings.Contains(list[0].Peer, "host-1 at "+nodes[1].addr.String()) {
@@ -37,6 +37,6 @@ func TestGossipReportsDuplicateIDOnAllHosts(t *testing.T) {
 			t.Error("the ID is unreachable")
 		}
 		duplicate.stop()
-		within(t, 15*time.Second, "it is over", func() bool { return len(nodes[0].Troubles())+len(nodes[1].Troubles()) == 0 })
+		within(t, 15*time.Second, "it is over", func() bool { return len(nodes[0].Warnings())+len(nodes[1].Warnings()) == 0 })
 	})
 }

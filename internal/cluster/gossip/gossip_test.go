@@ -474,7 +474,7 @@ func TestGossipToleratesClockSkewUpToOneHour(t *testing.T) {
 		offset.Store(int64(24 * time.Hour))
 		nodes[1].set(1, 4077)
 		within(t, 10*time.Second, "the others say that a clock is wrong", func() bool {
-			return len(nodes[0].logged("clock")) == 1 && len(nodes[0].Troubles()) == 1
+			return len(nodes[0].logged("clock")) == 1 && len(nodes[0].Warnings()) == 1
 		})
 		offset.Store(0)
 		within(t, 10*time.Second, "what was said meanwhile is believed", func() bool { return nodes[0].sees(1, nodes[1], 4077) })

@@ -65,7 +65,7 @@ func (g delegate) NotifyMsg(b []byte) {
 	switch {
 	case errors.Is(err, errWire) && g.shouldLog("wire"):
 		g.log.Warnf("another host has another release of weft and is not understood: %v", err)
-		g.warn(cluster.Trouble{
+		g.warn(cluster.Warning{
 			Peer:   "another release",
 			Reason: "another host has a release of weft that is not understood here: " + err.Error(),
 			Remedy: "install the same release on all hosts",

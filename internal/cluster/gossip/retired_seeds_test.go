@@ -13,7 +13,7 @@ func (x *node) awaitMissing(t *testing.T, want ...string) {
 	t.Helper()
 	within(t, time.Minute, x.name+" misses the right hosts", func() bool {
 		_, got, _ := x.Hosts()
-		return slices.Equal(got, want) && (len(want) > 0 || len(x.Troubles()) == 0)
+		return slices.Equal(got, want) && (len(want) > 0 || len(x.Warnings()) == 0)
 	})
 }
 

@@ -14,7 +14,7 @@ import (
 
 // warning is a cluster.Trouble with the time at which it last occurred.
 type warning struct {
-	cluster.Trouble
+	cluster.Warning
 	last time.Time
 }
 
@@ -26,14 +26,14 @@ const (
 )
 
 // warn records a warning; mu is not held.
-func (g *Gossip) warn(t cluster.Trouble) {
+func (g *Gossip) warn(t cluster.Warning) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.warnLocked(t)
 }
 
 // warnLocked records a warning; mu is held.
-func (g *Gossip) warnLocked(of cluster.Trouble) {
+func (g *Gossip) warnLocked(of cluster.Warning) {
 	now := time.Now()
 	t := g.warnings[of.Peer]
 	if t == nil || t.Reason != of.Reason {
@@ -44,7 +44,7 @@ func (g *Gossip) warnLocked(of cluster.Trouble) {
 			return // drop the new warning, because the list of warnings is full
 		}
 		of.Since = now.UTC()
-		t = &warning{Trouble: of}
+		t = &warning{Warning: of}
 		g.warnings[of.Peer] = t
 	}
 	t.ID, t.Member, t.Seed, t.last = of.ID, of.Member, of.Seed, now
@@ -95,7 +95,7 @@ func (g *Gossip) missing() {
 			delete(g.warnings, text)
 			continue
 		}
-		g.warnLocked(cluster.Trouble{Peer: text, ID: id, Member: member, Reason: reason, Remedy: remedy, Seed: true})
+		g.warnLocked(cluster.Warning{Peer: text, ID: id, Member: member, Reason: reason, Remedy: remedy, Seed: true})
 	}
 }
 
@@ -138,7 +138,7 @@ func (g *Gossip) refuse(m message, err error) {
 		about = "host " + p.name
 	}
 	g.mu.Unlock()
-	t := cluster.Trouble{Peer: about, ID: m.From, Reason: err.Error()}
+	t := cluster.Warning{Peer: about, ID: m.From, Reason: err.Error()}
 	if errors.Is(err, cluster.ErrAhead) {
 		t.Remedy = "set the clocks of both hosts"
 	}
@@ -153,17 +153,17 @@ func (g *Gossip) pruneWarnings() {
 	maps.DeleteFunc(g.warnings, func(_ string, t *warning) bool { return time.Since(t.last) > warningAge })
 }
 
-// Troubles returns the current warnings about peers, sorted by peer.
-func (g *Gossip) Troubles() []cluster.Trouble {
+// Warnings returns the current warnings about peers, sorted by peer.
+func (g *Gossip) Warnings() []cluster.Warning {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pruneWarnings()
-	var list []cluster.Trouble
+	var list []cluster.Warning
 	for _, t := range g.warnings {
-		list = append(list, t.Trouble)
+		list = append(list, t.Warning)
 	}
 	list = append(list, g.duplicatesLocked()...)
-	slices.SortFunc(list, func(a, b cluster.Trouble) int { return cmp.Compare(a.Peer, b.Peer) })
+	slices.SortFunc(list, func(a, b cluster.Warning) int { return cmp.Compare(a.Peer, b.Peer) })
 	return list
 }
 

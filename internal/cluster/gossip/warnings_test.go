@@ -15,14 +15,14 @@ func TestExpiredWarningsMakeRoomForNewOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &Gossip{warnings: map[string]*warning{}}
 		for i := range maxWarnings {
-			g.warn(cluster.Trouble{Peer: fmt.Sprintf("old %d", i), Reason: "wrong"})
+			g.warn(cluster.Warning{Peer: fmt.Sprintf("old %d", i), Reason: "wrong"})
 		}
-		g.warn(cluster.Trouble{Peer: "new", Reason: "wrong"})
+		g.warn(cluster.Warning{Peer: "new", Reason: "wrong"})
 		if g.warnings["new"] != nil {
 			t.Error("there is no bound")
 		}
 		time.Sleep(warningAge + time.Second)
-		g.warn(cluster.Trouble{Peer: "new", Reason: "wrong"})
+		g.warn(cluster.Warning{Peer: "new", Reason: "wrong"})
 		if g.warnings["new"] == nil || len(g.warnings) != 1 {
 			t.Errorf("%d troubles of before keep a new one out", len(g.warnings))
 		}
@@ -42,7 +42,7 @@ func TestMissingPeerHasWarningUntilItJoins(t *testing.T) {
 		late.Keys = c.Keys
 		x := w.run(t, c)
 		reason := func(peer string) string {
-			for _, tr := range x.Troubles() {
+			for _, tr := range x.Warnings() {
 				if tr.Peer == peer && !tr.Since.IsZero() {
 					return tr.Reason
 				}
@@ -74,7 +74,7 @@ func TestPasswordWarningEndsWhenHostJoins(t *testing.T) {
 		first := w.host(0)
 		first.Keys = [][]byte{testKey(1)}
 		x := w.run(t, first)
-		warns := func() bool { return slices.ContainsFunc(x.Troubles(), IsWrongPassword) }
+		warns := func() bool { return slices.ContainsFunc(x.Warnings(), IsWrongPassword) }
 		second := w.host(1, first.Bind.String())
 		second.Keys = [][]byte{testKey(2)}
 		mistyped := w.run(t, second)
@@ -84,9 +84,9 @@ func TestPasswordWarningEndsWhenHostJoins(t *testing.T) {
 		w.run(t, second)
 		within(t, 10*time.Second, "the host joins", x.joined)
 		if warns() {
-			t.Errorf("warnings: %v", x.Troubles())
+			t.Errorf("warnings: %v", x.Warnings())
 		}
-		x.warn(cluster.Trouble{Peer: second.Bind.String(), Reason: otherPassword})
+		x.warn(cluster.Warning{Peer: second.Bind.String(), Reason: otherPassword})
 		within(t, 10*time.Second, "a member's reply ends the warning too", func() bool { return !warns() })
 	})
 }

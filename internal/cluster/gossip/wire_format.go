@@ -120,7 +120,7 @@ func appendReport(b []byte, k cluster.Report) []byte {
 
 // appendRest appends what comes after the endpoints of an advertisement.
 func appendRest(b []byte, k cluster.Report) []byte {
-	if c := k.Advertisement.Cipher; c == (cluster.Cipher{}) {
+	if c := k.Advertisement.Encryption; c == (cluster.EncryptionPeer{}) {
 		b = append(b, 0)
 	} else {
 		b = append(append(b, 1), c.Key[:]...)
@@ -138,7 +138,7 @@ func appendRest(b []byte, k cluster.Report) []byte {
 	for _, s := range k.Advertisement.Spaces {
 		b = appendText(b, string(s))
 	}
-	if c := k.Advertisement.Cipher; c.IPsec() {
+	if c := k.Advertisement.Encryption; c.IPsec() {
 		b = append(append(b, 1), c.Epoch[:]...)
 	} else {
 		b = append(b, 0)
@@ -365,7 +365,7 @@ func (r *reader) known() (k cluster.Report) {
 			p.Endpoints = append(p.Endpoints, r.endpoint())
 		}
 		if len(r.rest) > 0 && r.bool() {
-			p.Cipher = cluster.Cipher{Key: datapath.Key(r.take(len(datapath.Key{}))), Endpoint: netip.AddrPortFrom(r.addr(), r.uint16())}
+			p.Encryption = cluster.EncryptionPeer{Key: datapath.Key(r.take(len(datapath.Key{}))), Endpoint: netip.AddrPortFrom(r.addr(), r.uint16())}
 		}
 		if len(r.rest) == 0 {
 			return // the remaining fields are optional
@@ -386,7 +386,7 @@ func (r *reader) known() (k cluster.Report) {
 			}
 		}
 		if len(r.rest) > 0 && r.bool() {
-			p.Cipher.Epoch = datapath.Key(r.take(len(datapath.Key{})))
+			p.Encryption.Epoch = datapath.Key(r.take(len(datapath.Key{})))
 		}
 		if len(r.rest) > 0 {
 			r.reach(&p.Ways)

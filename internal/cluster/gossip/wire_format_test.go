@@ -24,7 +24,7 @@ func someMessage() message {
 	}
 	p := advertise(1, 5, full, cluster.Endpoint{MAC: mac(2), Timestamp: 8})
 	key := datapath.Key{7}
-	p.Version, p.VTEP, p.Cipher = 9, key.Addr(), cluster.Cipher{Key: key, Endpoint: netip.AddrPortFrom(addr(9), 7957)}
+	p.Version, p.VTEP, p.Encryption = 9, key.Addr(), cluster.EncryptionPeer{Key: key, Endpoint: netip.AddrPortFrom(addr(9), 7957)}
 	p.Ways = cluster.Ways{
 		Lacks:  []uint64{3},
 		Relays: []cluster.Relay{{A: 1, B: 2, Port: 21504}},
@@ -57,7 +57,7 @@ func someChange() message {
 func someEpoch() message {
 	m := someChange()
 	p := &m.Advertisements[0].Advertisement
-	p.Cipher = cluster.Cipher{Key: datapath.Key{7}, Endpoint: netip.AddrPortFrom(addr(9), 0), Epoch: datapath.Key{8}}
+	p.Encryption = cluster.EncryptionPeer{Key: datapath.Key{7}, Endpoint: netip.AddrPortFrom(addr(9), 0), Epoch: datapath.Key{8}}
 	return m
 }
 

@@ -16,7 +16,7 @@ const (
 )
 
 // IsWrongPassword reports whether a warning is about a host with another password.
-func IsWrongPassword(t cluster.Trouble) bool { return t.Reason == otherPassword }
+func IsWrongPassword(t cluster.Warning) bool { return t.Reason == otherPassword }
 
 // logWriter receives memberlist's log, line by line. The log is for debugging, but it is also the only place where
 // memberlist reports a wrong password.
@@ -36,7 +36,7 @@ func (l logWriter) Write(b []byte) (int, error) {
 	host = cluster.Sanitize(host)
 	a, _ := netip.ParseAddr(host) // a host that is not an address yields the zero Addr, which matches no member
 	l.g.mu.Lock()
-	l.g.warnLocked(cluster.Trouble{Peer: host, ID: l.g.at(netip.AddrPortFrom(a, l.g.bind.Port())), Reason: otherPassword, Remedy: samePassword})
+	l.g.warnLocked(cluster.Warning{Peer: host, ID: l.g.at(netip.AddrPortFrom(a, l.g.bind.Port())), Reason: otherPassword, Remedy: samePassword})
 	l.g.mu.Unlock()
 	if l.g.shouldLog("key " + host) {
 		l.g.log.Warnf("host %s has another password than this one, or only one of both has any; nothing is exchanged: %s", host, samePassword)

@@ -37,7 +37,7 @@ const changeTries = 3
 // dumpTries limits how often an interrupted dump is repeated.
 const dumpTries = 200
 
-// table is the instance's table of the netdev family. Chains whose name has no dot belong to Shortcuts, the others to
+// table is the instance's table of the netdev family. Chains whose name has no dot belong to FastPaths, the others to
 // Services, Returns, Markers, HostRedirects and SourceFilters.
 type table struct {
 	name string
@@ -49,10 +49,10 @@ type table struct {
 
 // New returns the managers of a table without opening a socket. name is that of the table, and ns returns
 // the network namespace in the form that netlink libraries use.
-func New(log logrus.FieldLogger, name string, ns func() int) (*Shortcuts, *Services, *Returns, *Markers) {
+func New(log logrus.FieldLogger, name string, ns func() int) (*FastPaths, *Services, *ReturnPaths, *Markers) {
 	t := &table{name: name, ns: ns}
 	o := optional{table: t, log: log}
-	return &Shortcuts{optional: o, probe: "lo"}, &Services{o}, &Returns{o}, &Markers{t}
+	return &FastPaths{optional: o, probe: "lo"}, &Services{o}, &ReturnPaths{o}, &Markers{t}
 }
 
 // Close closes the socket. Kernel objects stay.

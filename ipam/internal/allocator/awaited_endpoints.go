@@ -32,7 +32,7 @@ type waiting struct {
 }
 
 // Assign notes when this host assigned an address to a container.
-func (b *Book) Assign(a netip.Addr, at time.Time) {
+func (b *Allocator) Assign(a netip.Addr, at time.Time) {
 	if at.IsZero() { // replace a missing time, because the zero time would mean that no container has the address
 		at = time.Unix(0, 0)
 	}
@@ -40,35 +40,35 @@ func (b *Book) Assign(a netip.Addr, at time.Time) {
 }
 
 // Unassign notes that no container of this host has an address.
-func (b *Book) Unassign(a netip.Addr) {
+func (b *Allocator) Unassign(a netip.Addr) {
 	b.assigned.Set(a, time.Time{})
 	b.Arrived(a)
 	delete(b.ours, a)
 }
 
 // Own notes that an endpoint of one of weft's networks has an address.
-func (b *Book) Own(a netip.Addr) {
+func (b *Allocator) Own(a netip.Addr) {
 	if !b.assigned.Get(a).IsZero() {
 		b.ours[a] = true
 	}
 }
 
 // Owned returns the assigned addresses that an endpoint of one of weft's networks has or had.
-func (b *Book) Owned() map[netip.Addr]bool { return maps.Clone(b.ours) }
+func (b *Allocator) Owned() map[netip.Addr]bool { return maps.Clone(b.ours) }
 
 // Fresh reports whether an address was assigned recently, within StrandedAfter.
-func (b *Book) Fresh(a netip.Addr, now time.Time) bool {
+func (b *Allocator) Fresh(a netip.Addr, now time.Time) bool {
 	return now.Sub(b.assigned.Get(a)) <= StrandedAfter
 }
 
 // Former reports whether an earlier process assigned an address, so long ago that its endpoint either exists or never
 // will.
-func (b *Book) Former(a netip.Addr, now time.Time) bool {
+func (b *Allocator) Former(a netip.Addr, now time.Time) bool {
 	return b.Old(a) && now.Sub(b.assigned.Get(a)) >= awaitTime
 }
 
 // Stale returns the addresses that were assigned more than StrandedAfter ago.
-func (b *Book) Stale(now time.Time) (list []netip.Addr) {
+func (b *Allocator) Stale(now time.Time) (list []netip.Addr) {
 	for a := range b.assigned.All {
 		if !b.Fresh(a, now) {
 			list = append(list, a)
@@ -78,12 +78,12 @@ func (b *Book) Stale(now time.Time) (list []netip.Addr) {
 }
 
 // Await notes that the endpoint of an address is awaited. who is the container's name, if known.
-func (b *Book) Await(a netip.Addr, since time.Time, who string) {
+func (b *Allocator) Await(a netip.Addr, since time.Time, who string) {
 	b.wait(a, waiting{since: since, who: who})
 }
 
 // wait stores the wait state of an address. After a start, all addresses have the same state and share one value.
-func (b *Book) wait(a netip.Addr, w waiting) {
+func (b *Allocator) wait(a netip.Addr, w waiting) {
 	if b.last == nil || *b.last != w {
 		b.last = &w
 	}
@@ -91,10 +91,10 @@ func (b *Book) wait(a netip.Addr, w waiting) {
 }
 
 // Arrived ends the wait for an endpoint.
-func (b *Book) Arrived(a netip.Addr) { b.awaited.Set(a, nil) }
+func (b *Allocator) Arrived(a netip.Addr) { b.awaited.Set(a, nil) }
 
 // Since returns the time since which the endpoint of an address is awaited, or zero.
-func (b *Book) Since(a netip.Addr) time.Time {
+func (b *Allocator) Since(a netip.Addr) time.Time {
 	if w := b.awaited.Get(a); w != nil {
 		return w.since
 	}
@@ -102,7 +102,7 @@ func (b *Book) Since(a netip.Addr) time.Time {
 }
 
 // Requester returns the name of the container for which an address was requested, while its endpoint is awaited.
-func (b *Book) Requester(a netip.Addr) string {
+func (b *Allocator) Requester(a netip.Addr) string {
 	if w := b.awaited.Get(a); w != nil {
 		return w.who
 	}
@@ -110,17 +110,17 @@ func (b *Book) Requester(a netip.Addr) string {
 }
 
 // Awaited returns the addresses whose endpoints are awaited for a container, and since when.
-func (b *Book) Awaited(who string) map[netip.Addr]time.Time {
+func (b *Allocator) Awaited(who string) map[netip.Addr]time.Time {
 	return b.waits(func(w *waiting) bool { return w.who == who })
 }
 
 // Overdue returns the addresses whose endpoints should exist by now, and since when they are
 // awaited.
-func (b *Book) Overdue(now time.Time) map[netip.Addr]time.Time {
+func (b *Allocator) Overdue(now time.Time) map[netip.Addr]time.Time {
 	return b.waits(func(w *waiting) bool { return now.Sub(w.since) >= awaitTime })
 }
 
-func (b *Book) waits(match func(*waiting) bool) map[netip.Addr]time.Time {
+func (b *Allocator) waits(match func(*waiting) bool) map[netip.Addr]time.Time {
 	list := map[netip.Addr]time.Time{}
 	for a, w := range b.awaited.All {
 		if match(w) {
@@ -132,7 +132,7 @@ func (b *Book) waits(match func(*waiting) bool) map[netip.Addr]time.Time {
 
 // NoteCheck records the result of a check for the endpoint of an address that has been awaited since the given time.
 // lost means that the check found no endpoint. NoteCheck reports whether the previous check found none either.
-func (b *Book) NoteCheck(a netip.Addr, since time.Time, lost bool, now time.Time) (again bool) {
+func (b *Allocator) NoteCheck(a netip.Addr, since time.Time, lost bool, now time.Time) (again bool) {
 	w := b.awaited.Get(a)
 	switch {
 	case w == nil || !w.since.Equal(since): // the address was released meanwhile

@@ -41,7 +41,7 @@ func Unqualified(name string) string {
 }
 
 // BindingsOf returns the bindings in effect for a container's name, qualified or not.
-func (b *Book) BindingsOf(name string) (list []Binding) {
+func (b *Allocator) BindingsOf(name string) (list []Binding) {
 	for _, n := range b.byName {
 		if Unqualified(n.Name) == name {
 			list = append(list, *n)
@@ -51,16 +51,16 @@ func (b *Book) BindingsOf(name string) (list []Binding) {
 }
 
 // ReservedFor returns the name that an address is reserved for, or "".
-func (b *Book) ReservedFor(a netip.Addr) string { return b.owners[a] }
+func (b *Allocator) ReservedFor(a netip.Addr) string { return b.owners[a] }
 
 // Reserved returns the reserved addresses.
-func (b *Book) Reserved() []netip.Addr { return slices.Collect(maps.Keys(b.owners)) }
+func (b *Allocator) Reserved() []netip.Addr { return slices.Collect(maps.Keys(b.owners)) }
 
 // Named returns the binding of a name, or the zero Binding.
-func (b *Book) Named(name string) Binding { return value(b.byName[name]) }
+func (b *Allocator) Named(name string) Binding { return value(b.byName[name]) }
 
 // At returns the binding of an address, or the zero Binding.
-func (b *Book) At(a netip.Addr) Binding { return value(b.byAddr[a]) }
+func (b *Allocator) At(a netip.Addr) Binding { return value(b.byAddr[a]) }
 
 func value(n *Binding) Binding {
 	if n == nil {
@@ -71,7 +71,7 @@ func value(n *Binding) Binding {
 
 // Bindings returns all bindings. If other hosts keep several addresses for one name, [Book.Named] returns the binding
 // that is in effect.
-func (b *Book) Bindings() []Binding {
+func (b *Allocator) Bindings() []Binding {
 	out := make([]Binding, 0, len(b.byAddr))
 	for _, n := range b.byAddr {
 		out = append(out, *n)
@@ -80,7 +80,7 @@ func (b *Book) Bindings() []Binding {
 }
 
 // Rule replaces the pool's rules. It returns the bindings that the new reservations displace.
-func (b *Book) Rule(r Rules) (lost []Binding) {
+func (b *Allocator) Rule(r Rules) (lost []Binding) {
 	for a := range b.owners {
 		delete(b.owners, a)
 		b.unhold(a)
@@ -99,7 +99,7 @@ func (b *Book) Rule(r Rules) (lost []Binding) {
 
 // AddressFor returns the address that is reserved for or bound to a name. reserved means that the user configured it,
 // second that another container of that name already has it.
-func (b *Book) AddressFor(name string) (a netip.Addr, reserved, second bool) {
+func (b *Allocator) AddressFor(name string) (a netip.Addr, reserved, second bool) {
 	a, reserved = b.rules.Reserved[name]
 	if !reserved {
 		a = b.Named(name).Address
@@ -108,14 +108,14 @@ func (b *Book) AddressFor(name string) (a netip.Addr, reserved, second bool) {
 }
 
 // Binds reports whether assigning an address to a name creates a binding.
-func (b *Book) Binds(name string, a netip.Addr) bool {
+func (b *Allocator) Binds(name string, a netip.Addr) bool {
 	_, reserved := b.rules.Reserved[name]
 	return name != "" && !reserved && b.owners[a] == "" && b.rules.Keep != 0
 }
 
 // Bind notes that a taken address was given to a name, or to a container without a name, and stops holding it back. rev
 // is the revision of the record, if known. news means that the binding has yet to be written.
-func (b *Book) Bind(name string, a netip.Addr, rev uint64) (lost []Binding, news bool) {
+func (b *Allocator) Bind(name string, a netip.Addr, rev uint64) (lost []Binding, news bool) {
 	b.EndHold(a)
 	if n := b.byAddr[a]; n != nil && n.Name != name {
 		lost = append(lost, b.unbind(n))
@@ -145,7 +145,7 @@ func (b *Book) Bind(name string, a netip.Addr, rev uint64) (lost []Binding, news
 // AdoptBinding adopts a binding from disk or from another host, or removes the address's binding if n has no name. If a
 // name has two addresses, the newer binding is in effect. The other address is held back until the pool needs it, like
 // any binding.
-func (b *Book) AdoptBinding(a netip.Addr, n Binding) {
+func (b *Allocator) AdoptBinding(a netip.Addr, n Binding) {
 	if had := b.byAddr[a]; had != nil {
 		b.unbind(had)
 	}
@@ -164,7 +164,7 @@ func (b *Book) AdoptBinding(a netip.Addr, n Binding) {
 
 // Wrote notes the revision at which a binding was written, or 0 if it was not, and reports whether
 // the binding is still the same.
-func (b *Book) Wrote(was Binding, rev uint64) (same bool) {
+func (b *Allocator) Wrote(was Binding, rev uint64) (same bool) {
 	n := b.byName[was.Name]
 	if n == nil {
 		return false
@@ -178,7 +178,7 @@ func (b *Book) Wrote(was Binding, rev uint64) (same bool) {
 }
 
 // unbind removes a binding.
-func (b *Book) unbind(n *Binding) Binding {
+func (b *Allocator) unbind(n *Binding) Binding {
 	if b.byName[n.Name] == n {
 		delete(b.byName, n.Name)
 	}
@@ -189,7 +189,7 @@ func (b *Book) unbind(n *Binding) Binding {
 }
 
 // Unbind stops holding an address back, and removes and returns its binding, if any.
-func (b *Book) Unbind(a netip.Addr) (lost []Binding) {
+func (b *Allocator) Unbind(a netip.Addr) (lost []Binding) {
 	if n := b.byAddr[a]; n != nil {
 		lost = append(lost, b.unbind(n))
 	}
@@ -202,7 +202,7 @@ func (b *Book) Unbind(a netip.Addr) (lost []Binding) {
 const maxExpired = 16
 
 // Expire frees the addresses whose quarantine or keep time is over, and returns the bindings that this ends.
-func (b *Book) Expire(now time.Time) (lost []Binding) {
+func (b *Allocator) Expire(now time.Time) (lost []Binding) {
 	for {
 		r, ok := b.front(&b.quarantined)
 		if !ok || now.Sub(r.at) < b.rules.quarantine() {
@@ -223,7 +223,7 @@ func (b *Book) Expire(now time.Time) (lost []Binding) {
 // Oldest frees the held-back address that was released first, for when no other may be chosen. It returns the binding
 // that this ends, if there is one. Addresses that containers request with --ip go last: those containers would not
 // start without them.
-func (b *Book) Oldest(s Search) (a netip.Addr, lost []Binding, ok bool) {
+func (b *Allocator) Oldest(s Search) (a netip.Addr, lost []Binding, ok bool) {
 	var at time.Time
 	asked := false
 	for addr, t := range b.since {
@@ -242,26 +242,26 @@ func (b *Book) Oldest(s Search) (a netip.Addr, lost []Binding, ok bool) {
 	return a, b.Unbind(a), true
 }
 
-// KeptForThrowaway reports whether an address is not taken, and bound to a generated name.
-func (b *Book) KeptForThrowaway(a netip.Addr) bool {
-	return b.Throwaway != nil && !b.taken.has(a) && b.Throwaway(Unqualified(b.At(a).Name))
+// BoundToGeneratedName reports whether an address is not taken, and bound to a generated name.
+func (b *Allocator) BoundToGeneratedName(a netip.Addr) bool {
+	return b.IsGenerated != nil && !b.taken.has(a) && b.IsGenerated(Unqualified(b.At(a).Name))
 }
 
-// OldestThrowaway is like [Book.Oldest], but frees only an address that is bound to a generated name.
-func (b *Book) OldestThrowaway(s Search) (a netip.Addr, lost []Binding, ok bool) {
+// OldestGenerated is like [Book.Oldest], but frees only an address that is bound to a generated name.
+func (b *Allocator) OldestGenerated(s Search) (a netip.Addr, lost []Binding, ok bool) {
 	skip := s.Skip
-	s.Skip = func(a netip.Addr) bool { return !b.KeptForThrowaway(a) || skip(a) }
+	s.Skip = func(a netip.Addr) bool { return !b.BoundToGeneratedName(a) || skip(a) }
 	return b.Oldest(s)
 }
 
 // trim ends the oldest bindings if there are too many, first those of generated names.
-func (b *Book) trim() (lost []Binding) {
+func (b *Allocator) trim() (lost []Binding) {
 	for len(b.byName) > maxNames {
 		r, ok := b.front(&b.bound)
 		if !ok {
 			break
 		}
-		at := slices.IndexFunc(b.bound, func(r release) bool { return b.since[r.addr].Equal(r.at) && b.KeptForThrowaway(r.addr) })
+		at := slices.IndexFunc(b.bound, func(r release) bool { return b.since[r.addr].Equal(r.at) && b.BoundToGeneratedName(r.addr) })
 		if at >= 0 {
 			r = b.bound[at]
 		}

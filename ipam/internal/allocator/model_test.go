@@ -169,7 +169,7 @@ func (p *model) print() (s string) {
 	return s
 }
 
-func printBook(b *Book, p *model) (s string) {
+func printAllocator(b *Allocator, p *model) (s string) {
 	for _, l := range p.all() {
 		s += fmt.Sprintln(l.addr, b.Taken(l.addr), b.Old(l.addr), b.ReservedFor(l.addr) != "", b.At(l.addr).Name)
 	}
@@ -317,7 +317,7 @@ func TestAllocatorMatchesModelUnderRandomOperations(t *testing.T) {
 				}
 			},
 			"": func(r *rapid.T) {
-				if got, want := printBook(b, p), p.print(); got != want {
+				if got, want := printAllocator(b, p), p.print(); got != want {
 					r.Fatalf("book\n%s\nwant\n%s", got, want)
 				}
 				for _, s := range []Search{{}, {Lowest: true}, {Again: true}} {

@@ -22,7 +22,7 @@ type Search struct {
 }
 
 // Next returns the next free address that is not held back, if there is one.
-func (b *Book) Next(s Search, now time.Time) (netip.Addr, bool) {
+func (b *Allocator) Next(s Search, now time.Time) (netip.Addr, bool) {
 	if s.Again {
 		if a, ok := b.nextRecent(s, now); ok {
 			return a, true
@@ -42,7 +42,7 @@ func (b *Book) Next(s Search, now time.Time) (netip.Addr, bool) {
 }
 
 // nextPreferred returns the first free address in the preferred ranges of a search.
-func (b *Book) nextPreferred(s Search) (netip.Addr, bool) {
+func (b *Allocator) nextPreferred(s Search) (netip.Addr, bool) {
 	for _, r := range s.Preferred {
 		first, last := r.From(), r.To()
 		if first.Less(s.First) {
@@ -62,9 +62,9 @@ func (b *Book) nextPreferred(s Search) (netip.Addr, bool) {
 }
 
 // Available reports whether an address is neither taken nor held back.
-func (b *Book) Available(a netip.Addr) bool { _, ok := b.unavailable.next(a, a); return ok }
+func (b *Allocator) Available(a netip.Addr) bool { _, ok := b.unavailable.next(a, a); return ok }
 
-func (b *Book) free(first, last netip.Addr, s Search) (netip.Addr, bool) {
+func (b *Allocator) free(first, last netip.Addr, s Search) (netip.Addr, bool) {
 	jump := s.Jump
 	if jump == nil {
 		jump = netip.Addr.Next
@@ -81,7 +81,7 @@ func (b *Book) free(first, last netip.Addr, s Search) (netip.Addr, bool) {
 }
 
 // Skipped returns the number of free addresses that a search skips.
-func (b *Book) Skipped(s Search) (n int) {
+func (b *Allocator) Skipped(s Search) (n int) {
 	mine := Search{Skip: func(a netip.Addr) bool { return !s.Skip(a) }}
 	for first := s.First; first.IsValid() && !s.Last.Less(first); n++ {
 		a, ok := b.free(first, s.Last, mine)
@@ -95,7 +95,7 @@ func (b *Book) Skipped(s Search) (n int) {
 
 // Advance makes the next search start after an address, unless the order is Lowest. undo reverts that, unless Advance
 // was called again since.
-func (b *Book) Advance(a netip.Addr) (undo func()) {
+func (b *Allocator) Advance(a netip.Addr) (undo func()) {
 	if b.order == Lowest {
 		return func() {}
 	}

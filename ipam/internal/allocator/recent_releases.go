@@ -40,7 +40,7 @@ const (
 
 // Return frees an address that a container of this host released. It returns bindings that ended
 // because there are too many.
-func (b *Book) Return(a netip.Addr, key string, now time.Time) (lost []Binding) {
+func (b *Allocator) Return(a netip.Addr, key string, now time.Time) (lost []Binding) {
 	b.released(a, now)
 	b.noteRelease(Release{Address: a, Key: key, at: now})
 	b.Free(a)
@@ -48,13 +48,13 @@ func (b *Book) Return(a netip.Addr, key string, now time.Time) (lost []Binding) 
 }
 
 // Recall records an address that was released because the engine stopped, before this Book was created.
-func (b *Book) Recall(a netip.Addr, key string) {
+func (b *Allocator) Recall(a netip.Addr, key string) {
 	b.noteRelease(Release{Address: a, Key: key, at: b.started.Add(-restartTime), start: true})
 }
 
 // Returned returns the free addresses that were released since a time. It returns none if an address that this host
 // chose is still taken, because that shows that the engine is not stopping.
-func (b *Book) Returned(since time.Time) (out []Release) {
+func (b *Allocator) Returned(since time.Time) (out []Release) {
 	for _, r := range b.releases {
 		if b.chosen.len() == 0 && !b.taken.has(r.Address) && !r.at.Before(since) {
 			out = append(out, r)
@@ -65,7 +65,7 @@ func (b *Book) Returned(since time.Time) (out []Release) {
 
 // RecentlyReleased returns the available addresses that this host's containers have released lately or at the last
 // shutdown, in ascending order. It includes those that are in quarantine because the engine released them at its start.
-func (b *Book) RecentlyReleased() (list []netip.Addr) {
+func (b *Allocator) RecentlyReleased() (list []netip.Addr) {
 	for _, r := range b.releases {
 		a := r.Address
 		unused := !b.taken.has(a) && b.owners[a] == "" && b.byAddr[a] == nil
@@ -77,7 +77,7 @@ func (b *Book) RecentlyReleased() (list []netip.Addr) {
 	return list
 }
 
-func (b *Book) noteRelease(r Release) {
+func (b *Allocator) noteRelease(r Release) {
 	if b.order == InTurn {
 		return
 	}
@@ -90,7 +90,7 @@ func (b *Book) noteRelease(r Release) {
 
 // recent returns the usable addresses that may belong to a restarting container. With OwnFirst,
 // these are all usable ones.
-func (b *Book) recent(now time.Time, usable func(Release) bool) []Release {
+func (b *Allocator) recent(now time.Time, usable func(Release) bool) []Release {
 	var last time.Time
 	var all []Release
 	for _, r := range b.releases {
@@ -111,7 +111,7 @@ func (b *Book) recent(now time.Time, usable func(Release) bool) []Release {
 }
 
 // nextRecent returns the lowest address that was released only moments ago.
-func (b *Book) nextRecent(s Search, now time.Time) (a netip.Addr, ok bool) {
+func (b *Allocator) nextRecent(s Search, now time.Time) (a netip.Addr, ok bool) {
 	for _, r := range b.recent(now, func(r Release) bool {
 		return !r.Address.Less(s.First) && !s.Last.Less(r.Address) && !b.unavailable.has(r.Address) && !s.Skip(r.Address)
 	}) {
@@ -124,7 +124,7 @@ func (b *Book) nextRecent(s Search, now time.Time) (a netip.Addr, ok bool) {
 
 // RecentKey returns the key of the last holder of an address that was released only moments ago. Of
 // several, it returns the lowest key that is not in use.
-func (b *Book) RecentKey(now time.Time, used func(key string) bool) (key string, ok bool) {
+func (b *Allocator) RecentKey(now time.Time, used func(key string) bool) (key string, ok bool) {
 	for _, r := range b.recent(now, func(r Release) bool { return r.Key != "" && !used(r.Key) }) {
 		if !ok || len(r.Key) < len(key) || len(r.Key) == len(key) && r.Key < key {
 			key, ok = r.Key, true

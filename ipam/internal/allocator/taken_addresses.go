@@ -44,11 +44,11 @@ func (r Rules) quarantine() time.Duration {
 	return defaultQuarantine
 }
 
-// Book is the allocator of one pool: it holds the state of the pool's addresses. [New] creates it.
-type Book struct {
-	// Throwaway reports whether a name is generated, and so ends with its container. Such names lose their addresses
+// Allocator is the allocator of one pool: it holds the state of the pool's addresses. [New] creates it.
+type Allocator struct {
+	// IsGenerated reports whether a name is generated, and so ends with its container. Such names lose their addresses
 	// first. It may be nil.
-	Throwaway func(name string) bool
+	IsGenerated func(name string) bool
 
 	order   Order
 	rules   Rules
@@ -77,8 +77,8 @@ type Book struct {
 }
 
 // New returns an empty allocator. started is the time when the process started.
-func New(o Order, started time.Time) *Book {
-	return &Book{
+func New(o Order, started time.Time) *Allocator {
+	return &Allocator{
 		order: o, started: started, owners: map[netip.Addr]string{},
 		byName: map[string]*Binding{}, byAddr: map[netip.Addr]*Binding{}, since: map[netip.Addr]time.Time{},
 		ours: map[netip.Addr]bool{},
@@ -86,14 +86,14 @@ func New(o Order, started time.Time) *Book {
 }
 
 // Taken reports whether an address is taken.
-func (b *Book) Taken(a netip.Addr) bool { return b.taken.has(a) }
+func (b *Allocator) Taken(a netip.Addr) bool { return b.taken.has(a) }
 
 // Len returns the number of taken addresses.
-func (b *Book) Len() uint64 { return b.taken.len() }
+func (b *Allocator) Len() uint64 { return b.taken.len() }
 
 // Used returns the addresses that are taken or reserved and, if heldBack is set, also those in quarantine or bound to a
 // name. is4 is the family of the pool.
-func (b *Book) Used(is4, heldBack bool) []netip.Addr {
+func (b *Allocator) Used(is4, heldBack bool) []netip.Addr {
 	if heldBack {
 		return b.unavailable.list(is4)
 	}
@@ -101,28 +101,28 @@ func (b *Book) Used(is4, heldBack bool) []netip.Addr {
 }
 
 // Within returns the number of taken addresses from first to last.
-func (b *Book) Within(first, last netip.Addr) uint64 { return b.taken.within(first, last) }
+func (b *Allocator) Within(first, last netip.Addr) uint64 { return b.taken.within(first, last) }
 
 // Take marks an address as taken (allocated). If the address is held back, it stays so after it is freed.
-func (b *Book) Take(a netip.Addr) {
+func (b *Allocator) Take(a netip.Addr) {
 	b.taken.add(a)
 	b.unavailable.add(a)
 }
 
 // TakeOld marks an address as taken since before this Book was created.
-func (b *Book) TakeOld(a netip.Addr) {
+func (b *Allocator) TakeOld(a netip.Addr) {
 	b.Take(a)
 	b.old.add(a)
 }
 
 // Old reports whether an address has been taken since before this Book was created.
-func (b *Book) Old(a netip.Addr) bool { return b.old.has(a) }
+func (b *Allocator) Old(a netip.Addr) bool { return b.old.has(a) }
 
 // Chose records that this host chose a taken address automatically.
-func (b *Book) Chose(a netip.Addr) { b.chosen.add(a) }
+func (b *Allocator) Chose(a netip.Addr) { b.chosen.add(a) }
 
 // Free marks an address as free, as if it had never been taken. See [Book.Return].
-func (b *Book) Free(a netip.Addr) {
+func (b *Allocator) Free(a netip.Addr) {
 	b.Unassign(a)
 	b.taken.remove(a)
 	b.chosen.remove(a)
@@ -133,10 +133,10 @@ func (b *Book) Free(a netip.Addr) {
 }
 
 // Doubt marks all taken addresses as in doubt, which allows each to be granted once more.
-func (b *Book) Doubt() { b.doubtful = b.taken.clone() }
+func (b *Allocator) Doubt() { b.doubtful = b.taken.clone() }
 
 // DoubtSome is like Doubt, but only for the container addresses for which match returns true.
-func (b *Book) DoubtSome(match func(netip.Addr) bool) {
+func (b *Allocator) DoubtSome(match func(netip.Addr) bool) {
 	for a := range b.assigned.All {
 		if match(a) {
 			b.doubtful.add(a)
@@ -145,13 +145,13 @@ func (b *Book) DoubtSome(match func(netip.Addr) bool) {
 }
 
 // InDoubt reports whether an address may be granted once more; see [Book.Doubt].
-func (b *Book) InDoubt(a netip.Addr) bool { return b.doubtful.has(a) }
+func (b *Allocator) InDoubt(a netip.Addr) bool { return b.doubtful.has(a) }
 
 // Confirm ends the doubt about an address, and reports whether it was in doubt; see [Book.Doubt].
-func (b *Book) Confirm(a netip.Addr) bool { return b.doubtful.remove(a) }
+func (b *Allocator) Confirm(a netip.Addr) bool { return b.doubtful.remove(a) }
 
 // NextDoubtful confirms and returns the first address in doubt that may be chosen.
-func (b *Book) NextDoubtful(s Search) (netip.Addr, bool) {
+func (b *Allocator) NextDoubtful(s Search) (netip.Addr, bool) {
 	if b.doubtful.len() == 0 {
 		return netip.Addr{}, false
 	}

@@ -137,7 +137,7 @@ func TestMergeRejectsInvalidMaps(t *testing.T) {
 		"foreign address":  change(func(m *Map) { m.Blocks = append(m.Blocks, Block{addr("fd00::1"), "b", 2}) }),
 		"control sequence": change(func(m *Map) { m.Names["a"] = "\x1b[2J" }),
 		"long ID":          change(func(m *Map) { m.Blocks[0].Host = strings.Repeat("a", 256) }),
-		"many options":     change(func(m *Map) { m.Terms.Options = map[string]string{"a": strings.Repeat("a", maxOptions)} }),
+		"many options":     change(func(m *Map) { m.Config.Options = map[string]string{"a": strings.Repeat("a", maxOptions)} }),
 	} {
 		if got, err := mine.Merge(m); err == nil {
 			t.Errorf("%s: accepted as %s", name, got.text())
@@ -166,7 +166,7 @@ func TestMergeRejectsAddressesWithZone(t *testing.T) {
 		t.Errorf("accepted blocks %s", got.text())
 	}
 	m = mine
-	m.Terms.Gateway = addr("fd00::5%x")
+	m.Config.Gateway = addr("fd00::5%x")
 	if _, err := mine.Merge(m); err == nil {
 		t.Error("accepted a gateway with a zone")
 	}
@@ -175,12 +175,12 @@ func TestMergeRejectsAddressesWithZone(t *testing.T) {
 // If two hosts choose a gateway at once, all hosts keep the same one, in any order of messages.
 func TestConcurrentGatewayChoicesConverge(t *testing.T) {
 	t.Parallel()
-	none := Terms{Revision: 1}
-	low, high := Terms{1, nil, addr("10.0.0.1")}, Terms{1, nil, addr("10.0.0.9")}
+	none := PoolConfig{Revision: 1}
+	low, high := PoolConfig{1, nil, addr("10.0.0.1")}, PoolConfig{1, nil, addr("10.0.0.9")}
 	for _, tt := range []struct {
-		t, o Terms
+		t, o PoolConfig
 		want bool
-	}{{low, high, true}, {high, low, false}, {none, low, false}, {low, none, true}, {none, none, false}, {Terms{Revision: 2}, low, true}} {
+	}{{low, high, true}, {high, low, false}, {none, low, false}, {low, none, true}, {none, none, false}, {PoolConfig{Revision: 2}, low, true}} {
 		if got := tt.t.newer(tt.o); got != tt.want {
 			t.Errorf("%+v replaces %+v: %v", tt.t, tt.o, got)
 		}

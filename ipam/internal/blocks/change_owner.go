@@ -10,7 +10,7 @@ import (
 
 // Agree returns the map with a new pool configuration (Terms), at the next revision.
 func (m Map) Agree(options map[string]string, gateway netip.Addr) Map {
-	m.Terms = Terms{m.Terms.Revision + 1, options, gateway}
+	m.Config = PoolConfig{m.Config.Revision + 1, options, gateway}
 	return m
 }
 

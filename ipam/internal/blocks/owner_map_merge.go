@@ -20,23 +20,23 @@ type Map struct {
 	// it is limited to the characters of a space's name.
 	Origin string
 	Subnet netip.Prefix
-	Terms  Terms
+	Config PoolConfig        `json:"Terms"`
 	Names  map[string]string // the owners' host names, by ID
 	// Blocks are in the order of their addresses. Each ends where the next one begins, and the last
 	// one with the subnet, so there are neither gaps nor overlaps.
 	Blocks []Block
 }
 
-// Terms is the pool configuration that all hosts agree on. A host changes it only if no other host has the network, or
+// PoolConfig is the pool configuration that all hosts agree on. A host changes it only if no other host has the network, or
 // to set the gateway, and then raises the revision.
-type Terms struct {
+type PoolConfig struct {
 	Revision uint64            `json:",omitempty"`
 	Options  map[string]string `json:",omitempty"` // the IPAM options of the network on the first host
 	Gateway  netip.Addr        `json:",omitzero"`
 }
 
 // newer reports whether t replaces o. If two hosts set a gateway at once, the lower address wins.
-func (t Terms) newer(o Terms) bool {
+func (t PoolConfig) newer(o PoolConfig) bool {
 	return t.Revision > o.Revision || t.Revision == o.Revision && t.Gateway.IsValid() && (!o.Gateway.IsValid() || t.Gateway.Less(o.Gateway))
 }
 
@@ -69,7 +69,7 @@ var ErrOther = errors.New("it is another space with the same name")
 // New returns the map of a new space. The host owns all addresses.
 func New(origin string, subnet netip.Prefix, options map[string]string, host, name string) Map {
 	first, _ := allocator.Usable(subnet)
-	return Map{Origin: origin, Subnet: subnet, Terms: Terms{Options: options}, Names: map[string]string{host: name}, Blocks: []Block{{first, host, 1}}}
+	return Map{Origin: origin, Subnet: subnet, Config: PoolConfig{Options: options}, Names: map[string]string{host: name}, Blocks: []Block{{first, host, 1}}}
 }
 
 // Check returns an error if no host could have written the map.
@@ -78,10 +78,10 @@ func (m Map) Check() error {
 		return err
 	}
 	size := 0
-	for k, v := range m.Terms.Options {
+	for k, v := range m.Config.Options {
 		size += len(k) + len(v)
 	}
-	if gw := m.Terms.Gateway; gw.IsValid() && (gw.Zone() != "" || !m.Subnet.Contains(gw)) || m.Terms.Revision > maxVersion {
+	if gw := m.Config.Gateway; gw.IsValid() && (gw.Zone() != "" || !m.Subnet.Contains(gw)) || m.Config.Revision > maxVersion {
 		return errors.New("map of blocks: the pool configuration is damaged")
 	}
 	first, last := allocator.Usable(m.Subnet)
@@ -175,11 +175,11 @@ func (m Map) Merge(o Map) (Map, error) {
 		}
 	}
 	out := m.with(all, m.Names, o.Names)
-	if o.Terms.Revision > m.Terms.Revision+maxLeap {
-		return m, fmt.Errorf("map of blocks: revision %d after %d", o.Terms.Revision, m.Terms.Revision)
+	if o.Config.Revision > m.Config.Revision+maxLeap {
+		return m, fmt.Errorf("map of blocks: revision %d after %d", o.Config.Revision, m.Config.Revision)
 	}
-	if o.Terms.newer(m.Terms) {
-		out.Terms = o.Terms
+	if o.Config.newer(m.Config) {
+		out.Config = o.Config
 	}
 	return out, out.Check()
 }

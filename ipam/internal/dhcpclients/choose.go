@@ -38,7 +38,7 @@ func (t *Table) Choose(ctx context.Context, q Request) Client {
 	r.firstRun = r.firstRun || isNew
 	before := r.choose(q, func(origin string) bool { return t.handedOverLocked(q.Name, origin) })
 	before.Addresses = slices.Clone(before.Addresses)
-	before.Retained = slices.Clone(before.Retained)
+	before.SavedLeases = slices.Clone(before.SavedLeases)
 	c := r.attach(before.Origin, q.Pool.Space)
 	dropSavedLease(c, q.Pool)
 	t.saveLocked(ctx, []string{q.Name}, gone)

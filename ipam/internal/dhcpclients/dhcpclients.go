@@ -44,8 +44,8 @@ type Client struct {
 	Detached bool `json:",omitempty"`
 	// Addresses has the address leased last, for each IP family.
 	Addresses []netip.Addr `json:",omitempty"`
-	// Retained has the saved leases: those that were unexpired when the network was removed.
-	Retained []leases.Record `json:",omitempty"`
+	// SavedLeases has the saved leases: those that were unexpired when the network was removed.
+	SavedLeases []leases.Record `json:"Retained,omitempty"`
 }
 
 // AddressIn returns the client's last address if it is in a subnet, or else the zero Addr.
@@ -208,12 +208,12 @@ func (t *Table) Leased(ctx context.Context, k space.Pool, name string, a netip.A
 			if c == own || !slices.Contains(c.Addresses, a) || linkOf(c) != k.DHCP() {
 				continue
 			}
-			had := len(c.Retained) + len(c.Addresses)
-			c.Retained = slices.DeleteFunc(c.Retained, func(l leases.Record) bool { return l.Lease.Address.Addr() == a })
+			had := len(c.SavedLeases) + len(c.Addresses)
+			c.SavedLeases = slices.DeleteFunc(c.SavedLeases, func(l leases.Record) bool { return l.Lease.Address.Addr() == a })
 			if !generatedname.Match(name) && !t.firstRunLocked(name) {
 				c.Addresses = slices.DeleteFunc(c.Addresses, func(o netip.Addr) bool { return o == a })
 			}
-			if len(c.Retained)+len(c.Addresses) < had {
+			if len(c.SavedLeases)+len(c.Addresses) < had {
 				changed = append(changed, other)
 			}
 		}
@@ -244,7 +244,7 @@ func (t *Table) Detach(ctx context.Context, k space.Pool, savedLeases map[string
 			l, ok := savedLeases[leases.NameKey(name)]
 			if ok && l.Lease.Address.Addr() == c.AddressIn(k.Prefix) {
 				dropSavedLease(c, k)
-				c.Retained = append(c.Retained, l)
+				c.SavedLeases = append(c.SavedLeases, l)
 			}
 			changed = append(changed, name)
 		}
@@ -254,7 +254,7 @@ func (t *Table) Detach(ctx context.Context, k space.Pool, savedLeases map[string
 
 // dropSavedLease removes a client's saved lease in the IP family of a pool.
 func dropSavedLease(c *Client, k space.Pool) {
-	c.Retained = slices.DeleteFunc(c.Retained, func(l leases.Record) bool { return l.Lease.Address.Addr().Is4() == k.Prefix.Addr().Is4() })
+	c.SavedLeases = slices.DeleteFunc(c.SavedLeases, func(l leases.Record) bool { return l.Lease.Address.Addr().Is4() == k.Prefix.Addr().Is4() })
 }
 
 // linkOf returns the link on which a client was used last.

@@ -16,7 +16,7 @@ func (t *Table) IdleLeases() map[space.Pool][]leases.Record {
 	byPool := map[space.Pool][]leases.Record{}
 	for _, r := range t.names {
 		for _, c := range r.Clients {
-			for _, l := range c.Retained {
+			for _, l := range c.SavedLeases {
 				k := space.Pool{Space: c.Space, Prefix: l.Lease.Address.Masked()}
 				byPool[k] = append(byPool[k], l)
 			}
@@ -35,7 +35,7 @@ func (t *Table) ForgetIdleLease(ctx context.Context, name, space string, a netip
 	}
 	for _, c := range r.Clients {
 		if c.Space == space {
-			c.Retained = slices.DeleteFunc(c.Retained, func(l leases.Record) bool { return l.Lease.Address.Addr() == a })
+			c.SavedLeases = slices.DeleteFunc(c.SavedLeases, func(l leases.Record) bool { return l.Lease.Address.Addr() == a })
 		}
 	}
 	t.saveLocked(ctx, []string{name}, nil)

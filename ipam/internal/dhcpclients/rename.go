@@ -25,7 +25,7 @@ func (r *record) copies() (list []Client) {
 	for _, stored := range r.Clients {
 		c := *stored
 		c.Addresses = slices.Clone(c.Addresses)
-		c.Retained = slices.Clone(c.Retained)
+		c.SavedLeases = slices.Clone(c.SavedLeases)
 		list = append(list, c)
 	}
 	return list
@@ -45,8 +45,8 @@ func (t *Table) Rename(ctx context.Context, from, to string, spaces []string) er
 	for _, c := range handed {
 		c.Origin = leases.Seed(c.Origin, leases.NameKey(from))
 		c.Origin = strings.TrimSuffix(c.Origin, ","+leases.NameKey(to)) // the client may be returning to its first name
-		for n, l := range c.Retained {
-			c.Retained[n] = l.WithKey(leases.NameKey(to))
+		for n, l := range c.SavedLeases {
+			c.SavedLeases[n] = l.WithKey(leases.NameKey(to))
 		}
 		heir.Clients = append(heir.Clients, &c)
 	}

@@ -16,26 +16,26 @@ import (
 // else to an address that it chooses.
 func (l *Ledger) Gateway(ctx context.Context, want netip.Addr) (gw netip.Addr, err error) {
 	for range 3 {
-		if gw = l.state().Map.Terms.Gateway; gw.IsValid() {
+		if gw = l.state().Map.Config.Gateway; gw.IsValid() {
 			if want.IsValid() && want != gw {
 				return gw, fmt.Errorf("gateway %s of pool %s: the other hosts have %s; set the same on every host, or none", want, l.key.Prefix, gw)
 			}
 			return gw, nil
 		}
-		kept := l.KeptElsewhere()
+		kept := l.SavedElsewhere()
 		for _, a := range l.savedHere() {
 			kept[a] = true
 		}
 		var other *NotOwnedError
 		err = l.change(ctx, func(h *ledgerRecord) error {
-			if h.Map.Terms.Gateway.IsValid() {
+			if h.Map.Config.Gateway.IsValid() {
 				return nil // another host has set the gateway meanwhile
 			}
 			a, err := l.freeGatewayLocked(h, want, kept)
 			if err == nil && h.Map.Owner(a) != "" {
 				h.Map, err = h.Map.Give(l.host, "", "", netipx.IPRangeFrom(a, a))
 			}
-			h.Map = h.Map.Agree(h.Map.Terms.Options, a)
+			h.Map = h.Map.Agree(h.Map.Config.Options, a)
 			l.news = true
 			return err
 		})

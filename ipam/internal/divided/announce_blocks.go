@@ -20,7 +20,7 @@ const (
 
 // Run announces the block maps to other hosts, and hands them the blocks of networks that this host has left, until ctx
 // ends.
-func (s *Host) Run(ctx context.Context) error {
+func (s *Manager) Run(ctx context.Context) error {
 	tick := time.NewTicker(spreadEvery)
 	defer tick.Stop()
 	compareTick := time.NewTicker(spreadPause)

@@ -44,8 +44,8 @@ func (l *Ledger) spareOfGeneratedNamesLocked(h *ledgerRecord, q request, share u
 		return netipx.IPRange{}, false
 	}
 	saved := l.savedHere()
-	used := slices.DeleteFunc(l.usedLocked(h, !q.Kept), func(a netip.Addr) bool {
-		return l.pool.KeptForThrowaway(a) && l.pool.ReservedFor(a) == "" && !slices.Contains(saved, a)
+	used := slices.DeleteFunc(l.usedLocked(h, !q.Bound), func(a netip.Addr) bool {
+		return l.pool.BoundToGeneratedName(a) && l.pool.ReservedFor(a) == "" && !slices.Contains(saved, a)
 	})
 	return h.Map.Spare(l.host, within, used, most)
 }

@@ -13,7 +13,7 @@ import (
 
 // Join adds this host to the hosts that divide the pool, or creates the space. It sets t to the options that they
 // agreed on.
-func (l *Ledger) Join(ctx context.Context, t *poolconfig.Terms) error {
+func (l *Ledger) Join(ctx context.Context, t *poolconfig.Config) error {
 	o := &t.Options
 	if o.Space == "" { // the engine has the network, and this host has lost its records: do not create a new space
 		o = nil
@@ -23,7 +23,7 @@ func (l *Ledger) Join(ctx context.Context, t *poolconfig.Terms) error {
 		return err
 	}
 	return l.change(ctx, func(h *ledgerRecord) error {
-		want, agreed := t.Options.Raw, h.Map.Terms.Options
+		want, agreed := t.Options.Raw, h.Map.Config.Options
 		differs := len(want) > 0 && !maps.Equal(want, agreed)
 		if (h.Left || differs) && c.unused(h.Map, l.host) {
 			h.Map, agreed, differs = h.Map.Agree(want, netip.Addr{}), want, false

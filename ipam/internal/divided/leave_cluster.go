@@ -11,14 +11,14 @@ import (
 )
 
 // allLedgers returns the ledgers of all pools.
-func (s *Host) allLedgers() []*Ledger {
+func (s *Manager) allLedgers() []*Ledger {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.ledgers))
 }
 
 // unusedLedgers returns the ledgers of all pools, or an error if a network still has one of the pools.
-func (s *Host) unusedLedgers() ([]*Ledger, error) {
+func (s *Manager) unusedLedgers() ([]*Ledger, error) {
 	all := s.allLedgers()
 	for _, l := range all {
 		if s.Has(l.key) {
@@ -30,7 +30,7 @@ func (s *Host) unusedLedgers() ([]*Ledger, error) {
 }
 
 // HandOverAll gives all blocks of this host to other hosts, and returns once these have recorded it.
-func (s *Host) HandOverAll(ctx context.Context) error {
+func (s *Manager) HandOverAll(ctx context.Context) error {
 	all, err := s.unusedLedgers()
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func (l *Ledger) handOverForGood(ctx context.Context) error {
 }
 
 // ForgetAll empties all ledgers of a host that has left its cluster. In the next cluster, their names mean other spaces.
-func (s *Host) ForgetAll(ctx context.Context) error {
+func (s *Manager) ForgetAll(ctx context.Context) error {
 	all, err := s.unusedLedgers()
 	if err != nil {
 		return err

@@ -51,9 +51,9 @@ type Config struct {
 	Has func(space.Pool) bool
 	// Auxiliary reports whether an address is set aside by a network with the pool (--aux-address).
 	Auxiliary func(space.Pool, netip.Addr) bool
-	// Kept returns the addresses of this host's saved bindings in the pool. It may be nil.
+	// SavedBindings returns the addresses of this host's saved bindings in the pool. It may be nil.
 	// It may be called with the pool locked.
-	Kept func(space.Pool) []netip.Addr
+	SavedBindings func(space.Pool) []netip.Addr
 	// Overlap returns another subnet that this host has in the same space and that overlaps the pool's.
 	Overlap func(space.Pool) (subnet netip.Prefix, ok bool)
 	// OwnershipChanged is called when [Ledger.Ownership] may have other results. It must not block, and may be nil.
@@ -61,8 +61,8 @@ type Config struct {
 	Log              logrus.FieldLogger
 }
 
-// Host is this host's side of all divided address spaces. It is safe for concurrent use.
-type Host struct {
+// Manager is this host's side of all divided address spaces. It is safe for concurrent use.
+type Manager struct {
 	Config
 	// MinHosts makes shares as small as in a cluster of that size. It must not change once the Host is in use.
 	MinHosts int
@@ -77,18 +77,18 @@ type Host struct {
 }
 
 // New returns a host without ledgers; Load reads them.
-func New(c Config) *Host {
+func New(c Config) *Manager {
 	if c.Peers == nil {
 		c.Peers = noPeers{}
 	}
 	if c.OwnershipChanged == nil {
 		c.OwnershipChanged = func() {}
 	}
-	return &Host{Config: c, Hello: helloTime, ledgers: map[space.Pool]*Ledger{}, limiters: map[string]*limiter{}, spread: make(chan struct{}, 1)}
+	return &Manager{Config: c, Hello: helloTime, ledgers: map[space.Pool]*Ledger{}, limiters: map[string]*limiter{}, spread: make(chan struct{}, 1)}
 }
 
 // Ledger returns the ledger of a pool, which is empty if there was none.
-func (s *Host) Ledger(k space.Pool) *Ledger {
+func (s *Manager) Ledger(k space.Pool) *Ledger {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l := s.ledgers[k]
@@ -112,7 +112,7 @@ func Check(r store.Record) error {
 
 // Load reads the records of all ledgers. An invalid record counts as lost: the next request for an address queries the
 // other hosts.
-func (s *Host) Load(ctx context.Context) error {
+func (s *Manager) Load(ctx context.Context) error {
 	s.started = time.Now()
 	list, err := s.Store.List(ctx, ledgerKeys)
 	if err != nil {

@@ -28,13 +28,13 @@ type request struct {
 	Pool string      // the pool's key
 	Name string      // the sender's host name
 	Map  *blocks.Map `json:",omitempty"` // the block map as stored on the sender's disk
-	// Want requests one specific address. Most requests up to that many addresses, within Sub unless that is zero. Kept
+	// Want requests one specific address. Most requests up to that many addresses, within Sub unless that is zero. Bound
 	// means that addresses that are bound to a name may be transferred too.
-	Want netip.Addr   `json:",omitzero"`
-	Most uint64       `json:",omitempty"`
-	Sub  netip.Prefix `json:",omitzero"`
-	Kept bool         `json:",omitempty"`
-	// Generated is like Kept, but only for generated names. Without it, an owner gives their addresses only down to its
+	Want  netip.Addr   `json:",omitzero"`
+	Most  uint64       `json:",omitempty"`
+	Sub   netip.Prefix `json:",omitzero"`
+	Bound bool         `json:"Kept,omitempty"`
+	// Generated is like Bound, but only for generated names. Without it, an owner gives their addresses only down to its
 	// share.
 	Generated bool `json:",omitempty"`
 	// Avoid has the addresses that the sender keeps for the names of a removed network.
@@ -54,7 +54,7 @@ type response struct {
 }
 
 // Answer handles a request of another host and returns the response, or nil for an invalid request.
-func (s *Host) Answer(ctx context.Context, from string, body []byte) []byte {
+func (s *Manager) Answer(ctx context.Context, from string, body []byte) []byte {
 	var q request
 	if len(body) > maxMessage || json.Unmarshal(body, &q) != nil {
 		return nil
@@ -74,7 +74,7 @@ func (s *Host) Answer(ctx context.Context, from string, body []byte) []byte {
 	return b
 }
 
-func (s *Host) respond(ctx context.Context, from string, k space.Pool, q request) (a response) {
+func (s *Manager) respond(ctx context.Context, from string, k space.Pool, q request) (a response) {
 	if o, ok := s.Overlap(k); ok {
 		a.Refused = fmt.Sprintf("has subnet %s in this space, which overlaps; set the same --subnet on every host, or choose another space", o)
 		return a

@@ -69,7 +69,7 @@ type outcome struct {
 // Ledger is what this host knows of the blocks of one pool. It outlives the pool: a host that has left
 // the network still gives its blocks to others.
 type Ledger struct {
-	in   *Host
+	in   *Manager
 	key  space.Pool
 	host string // this host's ID
 
@@ -109,7 +109,7 @@ type Ledger struct {
 	keepUntil  time.Time         // see [Ledger.KeepBlocks]
 	lastLogged string            // the error that was logged last
 
-	savedBy map[string][]netip.Addr // see [Ledger.KeptElsewhere]; by host ID
+	savedBy map[string][]netip.Addr // see [Ledger.SavedElsewhere]; by host ID
 
 	merged   map[string]bool // IDs of the hosts whose own map this process has merged
 	lastHost bool            // the record counts as confirmed only because no other host was left
@@ -125,12 +125,12 @@ type Pool interface {
 
 type served struct {
 	Pool
-	*allocator.Book
-	terms *poolconfig.Terms
+	*allocator.Allocator
+	terms *poolconfig.Config
 }
 
 // Serve connects the ledger to the pool p, with its allocator b and its configuration t.
-func (l *Ledger) Serve(p Pool, b *allocator.Book, t *poolconfig.Terms) {
+func (l *Ledger) Serve(p Pool, b *allocator.Allocator, t *poolconfig.Config) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pool = &served{p, b, t}
@@ -242,8 +242,8 @@ func (l *Ledger) usedLocked(h *ledgerRecord, withBound bool) []netip.Addr {
 		return nil
 	}
 	list := l.pool.Used(l.key.Prefix.Addr().Is4(), withBound)
-	if withBound && l.in.Kept != nil {
-		list = append(list, l.in.Kept(l.key)...)
+	if withBound && l.in.SavedBindings != nil {
+		list = append(list, l.in.SavedBindings(l.key)...)
 	}
 	return list
 }
@@ -285,7 +285,7 @@ func (l *Ledger) After(a netip.Addr) netip.Addr {
 
 // Assigns reports whether this host may assign an address: one that it owns, or the gateway of all hosts.
 func (l *Ledger) Assigns(a netip.Addr, kind allocator.Kind) bool {
-	return l.Owns(a) || kind == allocator.Gateway && l.state().Map.Terms.Gateway == a
+	return l.Owns(a) || kind == allocator.Gateway && l.state().Map.Config.Gateway == a
 }
 
 // hold puts a token into a channel of capacity 1, unless ctx ends first.
@@ -322,7 +322,7 @@ func (l *Ledger) Warning() (what, remedy string) {
 }
 
 // Report returns the addresses that this host may assign, and how many of them are free. The pool is locked.
-func (l *Ledger) Report(p *allocator.Book) (own []string, free string) {
+func (l *Ledger) Report(p *allocator.Allocator) (own []string, free string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	own = []string{}

@@ -28,7 +28,7 @@ type limiter struct {
 
 // ask sends a request to another host as soon as the rate limit allows. forTransfer means that the request is for
 // addresses.
-func (s *Host) ask(ctx context.Context, host string, request []byte, forTransfer bool) (response []byte, err error) {
+func (s *Manager) ask(ctx context.Context, host string, request []byte, forTransfer bool) (response []byte, err error) {
 	s.mu.Lock()
 	t := s.limiters[host]
 	if t == nil {

@@ -11,10 +11,10 @@ const maxSavedBindings = 256
 
 // savedHere returns the addresses of the saved bindings of this host.
 func (l *Ledger) savedHere() []netip.Addr {
-	if l.in.Kept == nil {
+	if l.in.SavedBindings == nil {
 		return nil
 	}
-	list := l.in.Kept(l.key)
+	list := l.in.SavedBindings(l.key)
 	return list[:min(len(list), maxSavedBindings)]
 }
 
@@ -30,8 +30,8 @@ func (l *Ledger) noteSavedBindings(host string, list []netip.Addr) {
 	l.savedBy[host] = list
 }
 
-// KeptElsewhere returns the addresses that other hosts keep for the names of a removed network.
-func (l *Ledger) KeptElsewhere() map[netip.Addr]bool {
+// SavedElsewhere returns the addresses that other hosts keep for the names of a removed network.
+func (l *Ledger) SavedElsewhere() map[netip.Addr]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	addresses := map[netip.Addr]bool{}

@@ -31,7 +31,7 @@ type Takeover struct {
 }
 
 // TakeOver takes over the blocks of hosts that will never return, and says which ones.
-func (s *Host) TakeOver(ctx context.Context, o Takeover) (string, error) {
+func (s *Manager) TakeOver(ctx context.Context, o Takeover) (string, error) {
 	s.mu.Lock()
 	all := maps.Clone(s.ledgers)
 	s.mu.Unlock()

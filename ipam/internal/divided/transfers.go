@@ -57,7 +57,7 @@ func (l *Ledger) Get(ctx context.Context, a netip.Addr, auxiliary bool) error {
 func (l *Ledger) More(ctx context.Context, sub netip.Prefix, withBound bool) error {
 	q := request{Sub: sub}
 	if withBound {
-		q.Kept = true
+		q.Bound = true
 		q.Most = 1 // each further address could cost a name its own
 	} else {
 		q.Generated = true
@@ -317,7 +317,7 @@ func (l *Ledger) spareLocked(h *ledgerRecord, to string, q request, share uint64
 		}
 		return r, nil
 	}
-	r, ok := h.Map.Spare(l.host, l.requestedRange(q), l.usedLocked(h, !q.Kept), q.Most)
+	r, ok := h.Map.Spare(l.host, l.requestedRange(q), l.usedLocked(h, !q.Bound), q.Most)
 	if !ok {
 		r, ok = l.spareOfGeneratedNamesLocked(h, q, share)
 	}

@@ -24,17 +24,17 @@ type Pool interface {
 	Lost(a netip.Addr, h Held)
 }
 
-// Book is this host's cache of the claims in a pool. It has three sources: the host's own writes, which are certain;
+// Cache is this host's cache of the claims in a pool. It has three sources: the host's own writes, which are certain;
 // events about the writes of other hosts, which are late; and rejected writes. An event about an address of this host
 // that is older than its own write is ignored. Everything else may be wrong for a while without harm, because the write
 // to the store decides.
 //
-// All methods are called with the pool's lock held. A nil Book has no claims.
-type Book struct {
+// All methods are called with the pool's lock held. A nil Cache has no claims.
+type Cache struct {
 	pool   Pool
-	host   *Host
-	book   *allocator.Book
-	terms  *poolconfig.Terms
+	host   *Client
+	book   *allocator.Allocator
+	terms  *poolconfig.Config
 	now    func() time.Time
 	mine   map[netip.Addr]uint64 // this host's claims, with their revisions
 	others map[netip.Addr]Held   // all other taken addresses, including gateways
@@ -49,15 +49,15 @@ type releasedClaim struct {
 }
 
 // Book returns an empty claim cache, which keeps the allocator b and the pool configuration t up to date.
-func (s *Host) Book(p Pool, b *allocator.Book, t *poolconfig.Terms, now func() time.Time) *Book {
-	return &Book{
+func (s *Client) Book(p Pool, b *allocator.Allocator, t *poolconfig.Config, now func() time.Time) *Cache {
+	return &Cache{
 		pool: p, host: s, book: b, terms: t, now: now,
 		mine: map[netip.Addr]uint64{}, others: map[netip.Addr]Held{}, released: map[netip.Addr]releasedClaim{},
 	}
 }
 
 // Mine returns the revision of this host's claim to an address, or 0.
-func (b *Book) Mine(a netip.Addr) uint64 {
+func (b *Cache) Mine(a netip.Addr) uint64 {
 	if b == nil {
 		return 0
 	}
@@ -65,7 +65,7 @@ func (b *Book) Mine(a netip.Addr) uint64 {
 }
 
 // Other returns the claim to an address that is taken by another host, or is a gateway.
-func (b *Book) Other(a netip.Addr) (h Held, ok bool) {
+func (b *Cache) Other(a netip.Addr) (h Held, ok bool) {
 	if b == nil {
 		return h, false
 	}
@@ -74,7 +74,7 @@ func (b *Book) Other(a netip.Addr) (h Held, ok bool) {
 }
 
 // Others returns the addresses for which Other returns a claim.
-func (b *Book) Others() []netip.Addr {
+func (b *Cache) Others() []netip.Addr {
 	if b == nil {
 		return nil
 	}
@@ -82,7 +82,7 @@ func (b *Book) Others() []netip.Addr {
 }
 
 // Released notes that this host has released an address.
-func (b *Book) Released(a netip.Addr) {
+func (b *Cache) Released(a netip.Addr) {
 	if rev := b.Mine(a); rev != 0 {
 		delete(b.mine, a)
 		b.released[a] = releasedClaim{rev: rev}
@@ -91,7 +91,7 @@ func (b *Book) Released(a netip.Addr) {
 
 // predatesReleaseLocked reports whether an event is about a claim that this host has released since, or an even older
 // one. The pool's lock is held.
-func (b *Book) predatesReleaseLocked(a netip.Addr, rev uint64) bool {
+func (b *Cache) predatesReleaseLocked(a netip.Addr, rev uint64) bool {
 	if released, ok := b.released[a]; ok && rev <= released.rev {
 		return true
 	}
@@ -100,7 +100,7 @@ func (b *Book) predatesReleaseLocked(a netip.Addr, rev uint64) bool {
 }
 
 // Wrote notes who has an address after this host's write of a claim.
-func (b *Book) Wrote(a netip.Addr, k allocator.Kind, rev uint64, err error) {
+func (b *Cache) Wrote(a netip.Addr, k allocator.Kind, rev uint64, err error) {
 	var held *HeldError
 	switch {
 	case b == nil:
@@ -117,7 +117,7 @@ func (b *Book) Wrote(a netip.Addr, k allocator.Kind, rev uint64, err error) {
 }
 
 // Adopt applies the claims in a pool that was just found or joined. It returns those of this host.
-func (b *Book) Adopt(held map[netip.Addr]Held) (ours map[netip.Addr]Held) {
+func (b *Cache) Adopt(held map[netip.Addr]Held) (ours map[netip.Addr]Held) {
 	ours = map[netip.Addr]Held{}
 	newest := uint64(0)
 	for a, h := range held {
@@ -141,7 +141,7 @@ func (b *Book) Adopt(held map[netip.Addr]Held) (ours map[netip.Addr]Held) {
 
 // WatchRestarted notes that the events of this host's earlier releases may never arrive. It forgets a release only at
 // the second new watch, because the listing of the first may be older than the release.
-func (b *Book) WatchRestarted() {
+func (b *Cache) WatchRestarted() {
 	for a, released := range b.released {
 		if released.watchRestarted {
 			delete(b.released, a)
@@ -153,7 +153,7 @@ func (b *Book) WatchRestarted() {
 }
 
 // Refresh applies a listing of all claims of the pool, which may be outdated by now.
-func (b *Book) Refresh(held map[netip.Addr]Held) {
+func (b *Cache) Refresh(held map[netip.Addr]Held) {
 	// The listing may be ahead of the watch, which then still brings the events of released claims.
 	released := maps.Clone(b.released)
 	defer func() { b.released = released }()
@@ -183,7 +183,7 @@ func (b *Book) Refresh(held map[netip.Addr]Held) {
 }
 
 // Note applies a claim to an address.
-func (b *Book) Note(a netip.Addr, h Held) {
+func (b *Cache) Note(a netip.Addr, h Held) {
 	if b.pool.Postpone(a, func() { b.Note(a, h) }) {
 		return
 	}
@@ -197,7 +197,7 @@ func (b *Book) Note(a netip.Addr, h Held) {
 	case mine && ours:
 		b.mine[a] = h.Rev
 		b.adoptBindingLocked(a, h) // another host may have dropped the name
-	case mine && h.Kind == allocator.Kept: // a release that had timed out was committed after all
+	case mine && h.Kind == allocator.Bound: // a release that had timed out was committed after all
 		b.pool.Check(a)
 	case ours && b.host.late(h):
 		b.pool.Stray(a)
@@ -207,7 +207,7 @@ func (b *Book) Note(a netip.Addr, h Held) {
 }
 
 // Lose notes that another host has an address, perhaps one that this host had.
-func (b *Book) Lose(a netip.Addr, h Held) {
+func (b *Cache) Lose(a netip.Addr, h Held) {
 	if b.mine[a] != 0 {
 		delete(b.mine, a)
 		b.pool.Lost(a, h)
@@ -218,9 +218,9 @@ func (b *Book) Lose(a netip.Addr, h Held) {
 // markLocked records that an address belongs to another host, or is bound to a name. A reserved address
 // is bound to no other name. The host that reserved it may have died before it deleted the old
 // claim, which is replaced when the address is assigned to the name that it is reserved for. The pool's lock is held.
-func (b *Book) markLocked(a netip.Addr, h Held) {
+func (b *Cache) markLocked(a netip.Addr, h Held) {
 	b.book.Unassign(a)
-	if h.Kind != allocator.Kept {
+	if h.Kind != allocator.Bound {
 		b.takeForLocked(a, h)
 		return
 	}
@@ -231,7 +231,7 @@ func (b *Book) markLocked(a netip.Addr, h Held) {
 }
 
 // takeForLocked marks an address as taken by another host, or as a gateway. The pool's lock is held.
-func (b *Book) takeForLocked(a netip.Addr, h Held) {
+func (b *Cache) takeForLocked(a netip.Addr, h Held) {
 	b.book.EndHold(a)
 	b.book.Take(a)
 	b.others[a] = h
@@ -243,12 +243,12 @@ func (b *Book) takeForLocked(a netip.Addr, h Held) {
 }
 
 // adoptBindingLocked copies the name binding in a claim to the allocator. The pool's lock is held.
-func (b *Book) adoptBindingLocked(a netip.Addr, h Held) {
+func (b *Cache) adoptBindingLocked(a netip.Addr, h Held) {
 	b.book.AdoptBinding(a, allocator.Binding{Name: h.Owner, Released: h.Released, Rev: h.Rev})
 }
 
 // Gone applies the deletion of a claim at a revision.
-func (b *Book) Gone(a netip.Addr, at uint64) {
+func (b *Cache) Gone(a netip.Addr, at uint64) {
 	if b.pool.Postpone(a, func() { b.Gone(a, at) }) {
 		return
 	}

@@ -35,7 +35,7 @@ func (e *HeldError) Error() string {
 	if e.Kind == allocator.Gateway {
 		return "is the gateway"
 	}
-	if e.Kind == allocator.Kept {
+	if e.Kind == allocator.Bound {
 		return "is kept for " + e.Owner
 	}
 	if e.Kind == allocator.Auxiliary {
@@ -65,7 +65,7 @@ func (c Claim) valid() bool {
 		return false
 	case c.Owner != "" && allocator.CheckName(c.Owner) != nil && !allocator.IsNumber(c.Owner):
 		return false
-	case c.Kind == allocator.Kept:
+	case c.Kind == allocator.Bound:
 		return c.Owner != ""
 	}
 	return c.Host != ""

@@ -37,8 +37,8 @@ type Disk interface {
 	Write(ctx context.Context, b store.Batch) (rev uint64, err error)
 }
 
-// Host makes the claims of one host and tracks its unfinished writes.
-type Host struct {
+// Client makes the claims of one host and tracks its unfinished writes.
+type Client struct {
 	ID, Name string // Name is the host name, for error messages
 	store    Store
 	disk     Disk
@@ -50,10 +50,10 @@ type Host struct {
 	owed  map[string]bool // keys that the disk lists for deletion
 }
 
-// NewHost returns a host without pending releases; see [Host.Load]. Without a cluster, s is nil.
-func NewHost(id, name string, s Store, d Disk) *Host {
+// NewClient returns a host without pending releases; see [Host.Load]. Without a cluster, s is nil.
+func NewClient(id, name string, s Store, d Disk) *Client {
 	if s == nil {
 		s = none{}
 	}
-	return &Host{ID: id, Name: name, store: s, disk: d, doubt: map[string]doubt{}, owed: map[string]bool{}}
+	return &Client{ID: id, Name: name, store: s, disk: d, doubt: map[string]doubt{}, owed: map[string]bool{}}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// Terms is a host's configuration of a pool.
-type Terms struct {
+// PoolConfig is a host's configuration of a pool.
+type PoolConfig struct {
 	SubPool           netip.Prefix
 	Range             netipx.IPRange // the host's range if it is not a prefix; see Member.Range
 	Options, Reserved map[string]string
@@ -24,7 +24,7 @@ type Terms struct {
 
 // Join adds a reference of this host to a pool. accept adopts the settings that the hosts agreed
 // on, or rejects them.
-func (s *Host) Join(ctx context.Context, k space.Pool, want Terms, accept func(*TablePool) error) error {
+func (s *Client) Join(ctx context.Context, k space.Pool, want PoolConfig, accept func(*TablePool) error) error {
 	if err := s.Forget(ctx, owedKey(k)); err != nil {
 		return err
 	}
@@ -51,7 +51,7 @@ func (s *Host) Join(ctx context.Context, k space.Pool, want Terms, accept func(*
 // is left of the pool.
 //
 // It first records this on disk, so that a host that dies midway finishes after its restart.
-func (s *Host) Leave(ctx context.Context, k space.Pool) error {
+func (s *Client) Leave(ctx context.Context, k space.Pool) error {
 	if err := s.owe(ctx, owedKey(k), nil); err != nil {
 		return err
 	}
@@ -69,7 +69,7 @@ func (s *Host) Leave(ctx context.Context, k space.Pool) error {
 	return s.Forget(ctx, owedKey(k))
 }
 
-func (s *Host) leave(ctx context.Context, k space.Pool) error {
+func (s *Client) leave(ctx context.Context, k space.Pool) error {
 	for {
 		// List before changing the table: a host that joins after the change cannot have
 		// written any of these revisions.

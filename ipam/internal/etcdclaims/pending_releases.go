@@ -14,7 +14,7 @@ import (
 )
 
 // Owes reports whether the deletion of a key from the cluster's store is still pending.
-func (s *Host) Owes(key string) bool {
+func (s *Client) Owes(key string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.owed[key]
@@ -22,14 +22,14 @@ func (s *Host) Owes(key string) bool {
 
 // Owe records on disk that an address, or the pool if the address is zero, still has to be
 // released. It returns err, the reason why the release failed.
-func (s *Host) Owe(ctx context.Context, k space.Pool, a netip.Addr, err error) error {
+func (s *Client) Owe(ctx context.Context, k space.Pool, a netip.Addr, err error) error {
 	if !a.IsValid() {
 		return s.owe(ctx, owedKey(k), err)
 	}
 	return s.owe(ctx, claimKey(k, a), err)
 }
 
-func (s *Host) owe(ctx context.Context, key string, err error) error {
+func (s *Client) owe(ctx context.Context, key string, err error) error {
 	s.mu.Lock()
 	s.owed[key] = true // note the key in memory even if the write to disk fails
 	s.mu.Unlock()
@@ -42,7 +42,7 @@ func (s *Host) owe(ctx context.Context, key string, err error) error {
 }
 
 // Forget notes that a key no longer has to be deleted.
-func (s *Host) Forget(ctx context.Context, key string) error {
+func (s *Client) Forget(ctx context.Context, key string) error {
 	if !s.Owes(key) {
 		return nil
 	}
@@ -59,7 +59,7 @@ func (s *Host) Forget(ctx context.Context, key string) error {
 const oweTime = 2 * time.Second
 
 // Load reads the releases that were pending when the process ended.
-func (s *Host) Load(ctx context.Context) error {
+func (s *Client) Load(ctx context.Context) error {
 	list, err := s.disk.List(ctx, owedKeys)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -70,7 +70,7 @@ func (s *Host) Load(ctx context.Context) error {
 }
 
 // Owed returns the keys that still have to be deleted.
-func (s *Host) Owed() []string {
+func (s *Client) Owed() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Keys(s.owed))

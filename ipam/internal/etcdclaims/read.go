@@ -41,15 +41,15 @@ func Read(list []store.Record) View {
 }
 
 // All reads all spaces.
-func (s *Host) All(ctx context.Context) (View, error) { return s.read(ctx, Keys) }
+func (s *Client) All(ctx context.Context) (View, error) { return s.read(ctx, Keys) }
 
 // Held reads the claims of a pool.
-func (s *Host) Held(ctx context.Context, k space.Pool) (map[netip.Addr]Held, error) {
+func (s *Client) Held(ctx context.Context, k space.Pool) (map[netip.Addr]Held, error) {
 	v, err := s.read(ctx, claimKeys(k))
 	return v.Held[k], err
 }
 
-func (s *Host) read(ctx context.Context, prefix string) (View, error) {
+func (s *Client) read(ctx context.Context, prefix string) (View, error) {
 	list, err := s.store.List(ctx, prefix)
 	if err != nil {
 		return View{}, err
@@ -58,7 +58,7 @@ func (s *Host) read(ctx context.Context, prefix string) (View, error) {
 }
 
 // Get reads the claim to an address.
-func (s *Host) Get(ctx context.Context, k space.Pool, a netip.Addr) (Held, error) {
+func (s *Client) Get(ctx context.Context, k space.Pool, a netip.Addr) (Held, error) {
 	r, err := s.store.Get(ctx, claimKey(k, a))
 	if err != nil {
 		return Held{}, err
@@ -67,7 +67,7 @@ func (s *Host) Get(ctx context.Context, k space.Pool, a netip.Addr) (Held, error
 }
 
 // Agreed reads what the hosts have agreed on for a pool.
-func (s *Host) Agreed(ctx context.Context, k space.Pool) (*TablePool, error) {
+func (s *Client) Agreed(ctx context.Context, k space.Pool) (*TablePool, error) {
 	t, _, err := s.readTable(ctx, k)
 	if err != nil {
 		return nil, err

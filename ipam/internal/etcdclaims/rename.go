@@ -9,7 +9,7 @@ import (
 )
 
 // Rename gives the claim of a binding another container name, and returns the claim as it is then.
-func (s *Host) Rename(ctx context.Context, k space.Pool, b allocator.Binding, to string) (Held, error) {
+func (s *Client) Rename(ctx context.Context, k space.Pool, b allocator.Binding, to string) (Held, error) {
 	key := claimKey(k, b.Address)
 	r, err := s.store.Get(ctx, key)
 	if err != nil {

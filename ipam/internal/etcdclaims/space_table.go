@@ -56,7 +56,7 @@ func (t *Table) at(prefix netip.Prefix) *TablePool {
 // agree returns an error if a host's options differ from the pool's, and reports whether the pool
 // has changed. Only the sole host of a pool can change its options. member means that the host
 // already has the pool.
-func (t *TablePool) agree(k space.Pool, want Terms, member bool) (changed bool, err error) {
+func (t *TablePool) agree(k space.Pool, want PoolConfig, member bool) (changed bool, err error) {
 	switch {
 	case len(t.Hosts) == 0:
 		t.Options, t.Reserved, changed = want.Options, want.Reserved, true
@@ -82,7 +82,7 @@ func (t *TablePool) names() string {
 
 // Reserve changes the reservations of a pool for all hosts, and returns the pool's new entry in the table. f may be
 // called more than once.
-func (s *Host) Reserve(ctx context.Context, k space.Pool, f func(was map[string]string) (map[string]string, error)) (agreed TablePool, err error) {
+func (s *Client) Reserve(ctx context.Context, k space.Pool, f func(was map[string]string) (map[string]string, error)) (agreed TablePool, err error) {
 	err = s.change(ctx, k, func(t *Table) (bool, error) {
 		p := t.at(k.Prefix)
 		if len(p.Hosts) == 0 {
@@ -98,7 +98,7 @@ func (s *Host) Reserve(ctx context.Context, k space.Pool, f func(was map[string]
 
 // change updates the table of a space. It calls f again if another host was quicker, or if the
 // outcome of a write is unknown. f reports whether there is anything to write.
-func (s *Host) change(ctx context.Context, k space.Pool, f func(*Table) (bool, error)) error {
+func (s *Client) change(ctx context.Context, k space.Pool, f func(*Table) (bool, error)) error {
 	unsure := false
 	for {
 		t, r, err := s.readTable(ctx, k)
@@ -127,7 +127,7 @@ func (s *Host) change(ctx context.Context, k space.Pool, f func(*Table) (bool, e
 }
 
 // readTable returns the table of a space and the record that it was read from.
-func (s *Host) readTable(ctx context.Context, k space.Pool) (Table, store.Record, error) {
+func (s *Client) readTable(ctx context.Context, k space.Pool) (Table, store.Record, error) {
 	r, err := s.store.Get(ctx, tableKey(k))
 	if errors.Is(err, store.ErrNotFound) {
 		return Table{Version: store.RecordVersion, Pools: map[netip.Prefix]*TablePool{}}, store.Record{Key: tableKey(k)}, nil
@@ -140,7 +140,7 @@ func (s *Host) readTable(ctx context.Context, k space.Pool) (Table, store.Record
 }
 
 // writeTable replaces the table of a space, unless its record r has changed since it was read.
-func (s *Host) writeTable(ctx context.Context, t Table, r store.Record) error {
+func (s *Client) writeTable(ctx context.Context, t Table, r store.Record) error {
 	for prefix, p := range t.Pools {
 		if len(p.Hosts) == 0 {
 			delete(t.Pools, prefix)

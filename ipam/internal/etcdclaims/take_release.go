@@ -24,19 +24,19 @@ var ErrPoolGone = errors.New("the pool is being released")
 // Grant describes the recipient of an address. Kept is the revision of the claim that binds the address to the name,
 // if known.
 type Grant struct {
-	As   allocator.Kind
-	Name string
-	Kept uint64
+	As              allocator.Kind
+	Name            string
+	BindingRevision uint64
 }
 
 // Take claims an address. A gateway is claimed for all hosts.
-func (s *Host) Take(ctx context.Context, k space.Pool, a netip.Addr, g Grant) (uint64, error) {
+func (s *Client) Take(ctx context.Context, k space.Pool, a netip.Addr, g Grant) (uint64, error) {
 	key := claimKey(k, a)
 	takeOver := s.Owes(key)
 	if err := s.Forget(ctx, key); err != nil {
 		return 0, err
 	}
-	rev, err := s.claim(ctx, key, g.As, g.Name, g.Kept, takeOver)
+	rev, err := s.claim(ctx, key, g.As, g.Name, g.BindingRevision, takeOver)
 	if err != nil || g.As != allocator.Gateway {
 		return rev, err
 	}
@@ -62,7 +62,7 @@ func (s *Host) Take(ctx context.Context, k space.Pool, a netip.Addr, g Grant) (u
 
 // claim writes the claim to an address. If the outcome is unknown, it repeats the write until this
 // claim or another one is there.
-func (s *Host) claim(ctx context.Context, key string, as allocator.Kind, owner string, bindingRev uint64, takeOver bool) (uint64, error) {
+func (s *Client) claim(ctx context.Context, key string, as allocator.Kind, owner string, bindingRev uint64, takeOver bool) (uint64, error) {
 	c := Claim{Version: store.RecordVersion, Kind: as, Host: s.ID, Name: s.Name, Owner: owner, Nonce: rand.Text(), Created: clock.Now().UTC()}
 	v, err := json.Marshal(c)
 	if err != nil {
@@ -87,7 +87,7 @@ func (s *Host) claim(ctx context.Context, key string, as allocator.Kind, owner s
 				case h.Nonce == c.Nonce, s.mayHave(h, takeOver) && h.Owner == owner:
 					s.succeeded(h.Nonce, h.Rev)
 					return h.Rev, nil
-				case s.mayHave(h, takeOver), h.Kind == allocator.Kept && as != allocator.Auto:
+				case s.mayHave(h, takeOver), h.Kind == allocator.Bound && as != allocator.Auto:
 					replace = h.Rev
 				case as == allocator.Gateway && h.Kind == allocator.Gateway:
 					// Another host may be claiming or releasing the same gateway. Rewrite the claim, because that host
@@ -116,14 +116,14 @@ func (s *Host) claim(ctx context.Context, key string, as allocator.Kind, owner s
 }
 
 // mayHave reports whether this host wrote a claim without knowing it, or was about to delete it.
-func (s *Host) mayHave(h Held, takeOver bool) bool {
+func (s *Client) mayHave(h Held, takeOver bool) bool {
 	return h.Host == s.ID && (takeOver || s.Doubted(h.Nonce))
 }
 
 // Release deletes a claim of this host, and only the revision that it has read, so that a late
 // deletion cannot hit a newer claim. A failure is recorded on disk for a retry. After a success,
 // that record is deleted at once, because the address may be assigned again.
-func (s *Host) Release(ctx context.Context, k space.Pool, a netip.Addr) error {
+func (s *Client) Release(ctx context.Context, k space.Pool, a netip.Addr) error {
 	if err := s.unclaim(ctx, claimKey(k, a)); err != nil {
 		return s.owe(ctx, claimKey(k, a), err)
 	}
@@ -131,8 +131,8 @@ func (s *Host) Release(ctx context.Context, k space.Pool, a netip.Addr) error {
 }
 
 // Keep writes the claim of a name whose container is gone, unless the address has a claim.
-func (s *Host) Keep(ctx context.Context, k space.Pool, b allocator.Binding) error {
-	c := Claim{Version: store.RecordVersion, Kind: allocator.Kept, Owner: b.Name, Created: clock.Now().UTC(), Released: b.Released}
+func (s *Client) Keep(ctx context.Context, k space.Pool, b allocator.Binding) error {
+	c := Claim{Version: store.RecordVersion, Kind: allocator.Bound, Owner: b.Name, Created: clock.Now().UTC(), Released: b.Released}
 	v, err := json.Marshal(c)
 	if err != nil {
 		return err
@@ -144,7 +144,7 @@ func (s *Host) Keep(ctx context.Context, k space.Pool, b allocator.Binding) erro
 }
 
 // MarkAuxiliary marks this host's claim as an --aux-address, unless the claim has changed since a revision.
-func (s *Host) MarkAuxiliary(ctx context.Context, k space.Pool, a netip.Addr, rev uint64) error {
+func (s *Client) MarkAuxiliary(ctx context.Context, k space.Pool, a netip.Addr, rev uint64) error {
 	r, err := s.store.Get(ctx, claimKey(k, a))
 	if err != nil {
 		return err
@@ -162,7 +162,7 @@ func (s *Host) MarkAuxiliary(ctx context.Context, k space.Pool, a netip.Addr, re
 
 // Evict removes another host's claim to an address, unless the claim has changed since it was read. A name that keeps
 // the address continues to keep it.
-func (s *Host) Evict(ctx context.Context, k space.Pool, a netip.Addr, h Held) error {
+func (s *Client) Evict(ctx context.Context, k space.Pool, a netip.Addr, h Held) error {
 	err := s.endClaim(ctx, store.Record{Key: claimKey(k, a), Rev: h.Rev}, h.Claim)
 	if errors.Is(err, store.ErrConflict) {
 		return fmt.Errorf("address %s of pool %s: another host has just got it; check it again", a, k.Prefix)
@@ -170,7 +170,7 @@ func (s *Host) Evict(ctx context.Context, k space.Pool, a netip.Addr, h Held) er
 	return err
 }
 
-func (s *Host) unclaim(ctx context.Context, key string) error {
+func (s *Client) unclaim(ctx context.Context, key string) error {
 	for {
 		r, err := s.store.Get(ctx, key)
 		if errors.Is(err, store.ErrNotFound) {
@@ -191,16 +191,16 @@ func (s *Host) unclaim(ctx context.Context, key string) error {
 
 // endClaim ends a claim, unless it has changed since it was read. If a name keeps the address, the claim stays without
 // a host.
-func (s *Host) endClaim(ctx context.Context, r store.Record, c Claim) error {
+func (s *Client) endClaim(ctx context.Context, r store.Record, c Claim) error {
 	if c.Owner == "" {
 		return s.store.Remove(ctx, r)
 	}
-	c.Kind, c.Host, c.Name, c.Nonce, c.Released = allocator.Kept, "", "", "", clock.Now().UTC()
+	c.Kind, c.Host, c.Name, c.Nonce, c.Released = allocator.Bound, "", "", "", clock.Now().UTC()
 	return s.rewrite(ctx, r, c)
 }
 
 // rewrite replaces a claim. If the claim has changed since it was read, or is gone, it returns store.ErrConflict.
-func (s *Host) rewrite(ctx context.Context, r store.Record, c Claim) error {
+func (s *Client) rewrite(ctx context.Context, r store.Record, c Claim) error {
 	var err error
 	if r.Value, err = amend(r.Value, c); err != nil {
 		return err
@@ -213,7 +213,7 @@ func (s *Host) rewrite(ctx context.Context, r store.Record, c Claim) error {
 
 // RemoveName removes a name from the claim to the address that it keeps. If no host holds the address,
 // it deletes the claim.
-func (s *Host) RemoveName(ctx context.Context, k space.Pool, b allocator.Binding) error {
+func (s *Client) RemoveName(ctx context.Context, k space.Pool, b allocator.Binding) error {
 	for {
 		r, err := s.store.Get(ctx, claimKey(k, b.Address))
 		if errors.Is(err, store.ErrNotFound) {
@@ -226,9 +226,9 @@ func (s *Host) RemoveName(ctx context.Context, k space.Pool, b allocator.Binding
 		switch {
 		case c.Owner != b.Name:
 			return nil
-		case !b.Released.IsZero() && (c.Kind != allocator.Kept || c.Released.After(b.Released)):
+		case !b.Released.IsZero() && (c.Kind != allocator.Bound || c.Released.After(b.Released)):
 			return nil // a container has used the address since the binding's release time
-		case c.Kind == allocator.Kept:
+		case c.Kind == allocator.Bound:
 			err = s.store.Remove(ctx, r)
 		default:
 			c.Owner = ""

@@ -30,7 +30,7 @@ func uncertain(err error) error {
 	return fmt.Errorf("%w: %w", store.ErrUncertain, err)
 }
 
-func (s *Host) doubts(nonce string) {
+func (s *Client) doubts(nonce string) {
 	if nonce == "" {
 		return
 	}
@@ -42,7 +42,7 @@ func (s *Host) doubts(nonce string) {
 }
 
 // succeeded records the revision at which a write was applied, if its outcome was unknown before.
-func (s *Host) succeeded(nonce string, rev uint64) {
+func (s *Client) succeeded(nonce string, rev uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if d, ok := s.doubt[nonce]; ok {
@@ -52,7 +52,7 @@ func (s *Host) succeeded(nonce string, rev uint64) {
 }
 
 // Doubted reports whether a nonce belongs to a write whose outcome was unknown.
-func (s *Host) Doubted(nonce string) bool {
+func (s *Client) Doubted(nonce string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	_, ok := s.doubt[nonce]
@@ -61,7 +61,7 @@ func (s *Host) Doubted(nonce string) bool {
 
 // late reports whether a claim comes from a write that was applied without this host's knowledge. A late event about a
 // claim that the host already knows does not count.
-func (s *Host) late(h Held) bool {
+func (s *Client) late(h Held) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	known, ok := s.doubt[h.Nonce]

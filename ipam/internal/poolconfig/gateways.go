@@ -7,19 +7,19 @@ import (
 )
 
 // Gateways returns the pool's gateways.
-func (t *Terms) Gateways() []netip.Addr { return slices.Collect(maps.Keys(t.gateways)) }
+func (t *Config) Gateways() []netip.Addr { return slices.Collect(maps.Keys(t.gateways)) }
 
 // IsGateway reports whether an address is a gateway of the pool.
-func (t *Terms) IsGateway(a netip.Addr) bool { _, ok := t.gateways[a]; return ok }
+func (t *Config) IsGateway(a netip.Addr) bool { _, ok := t.gateways[a]; return ok }
 
 // Router reports whether an address is a gateway of a pool that networks share. Each network may
 // request it, and it is released with the last one that did.
-func (t *Terms) Router(a netip.Addr) bool { return len(t.parts) > 1 && t.IsGateway(a) }
+func (t *Config) Router(a netip.Addr) bool { return len(t.parts) > 1 && t.IsGateway(a) }
 
 // Gateway returns the newest gateway, if any. If networks share the pool, it returns the gateway of
 // the network with this range or, if that has none, of the first network that has one: on a LAN,
 // that is the router. A gateway that the user chose for a later network is for that network only.
-func (t *Terms) Gateway(sub netip.Prefix) netip.Addr {
+func (t *Config) Gateway(sub netip.Prefix) netip.Addr {
 	var out netip.Addr
 	for a, rev := range t.gateways {
 		if (!out.IsValid() || rev > t.gateways[out]) && (len(t.parts) == 1 || slices.Contains(t.gatewaysOf(sub), a)) {
@@ -30,7 +30,7 @@ func (t *Terms) Gateway(sub netip.Prefix) netip.Addr {
 }
 
 // gatewaysOf returns the candidates for Gateway.
-func (t *Terms) gatewaysOf(sub netip.Prefix) []netip.Addr {
+func (t *Config) gatewaysOf(sub netip.Prefix) []netip.Addr {
 	var first []netip.Addr
 	for _, o := range t.parts {
 		if len(o.gateways) > 0 && o.sub == sub {
@@ -44,10 +44,10 @@ func (t *Terms) gatewaysOf(sub netip.Prefix) []netip.Addr {
 }
 
 // SetGateway notes that an address is a gateway. rev is the revision of its record.
-func (t *Terms) SetGateway(a netip.Addr, rev uint64) { t.gateways[a] = rev }
+func (t *Config) SetGateway(a netip.Addr, rev uint64) { t.gateways[a] = rev }
 
 // DropGateway notes that an address is no longer a gateway.
-func (t *Terms) DropGateway(a netip.Addr) {
+func (t *Config) DropGateway(a netip.Addr) {
 	if !t.IsGateway(a) {
 		return
 	}
@@ -59,7 +59,7 @@ func (t *Terms) DropGateway(a netip.Addr) {
 
 // Claim notes that the network with a range requested a gateway, and reports whether that is new.
 // gone means that there is no such network.
-func (t *Terms) Claim(sub netip.Prefix, a netip.Addr) (news, gone bool) {
+func (t *Config) Claim(sub netip.Prefix, a netip.Addr) (news, gone bool) {
 	at := slices.IndexFunc(t.parts, part{sub: sub}.meets)
 	if at < 0 {
 		return false, true
@@ -73,18 +73,18 @@ func (t *Terms) Claim(sub netip.Prefix, a netip.Addr) (news, gone bool) {
 }
 
 // Claimed reports whether a network requested a gateway.
-func (t *Terms) Claimed(a netip.Addr) bool {
+func (t *Config) Claimed(a netip.Addr) bool {
 	return slices.ContainsFunc(t.parts, func(o part) bool { return o.has(a) })
 }
 
 // Spare returns the gateways that no network uses in a draft of the pool configuration.
-func (t *Terms) Spare(draft Terms) []netip.Addr {
+func (t *Config) Spare(draft Config) []netip.Addr {
 	return slices.DeleteFunc(t.Gateways(), draft.Claimed)
 }
 
 // Restore notes a gateway that has a record, after [Read]. It returns false if no network requested
 // it: the process died before it recorded which one.
-func (t *Terms) Restore(a netip.Addr, rev uint64) bool {
+func (t *Config) Restore(a netip.Addr, rev uint64) bool {
 	ok := slices.ContainsFunc(t.parts, func(o part) bool { return o.gateways == nil || o.has(a) })
 	if ok {
 		t.gateways[a] = rev
@@ -94,7 +94,7 @@ func (t *Terms) Restore(a netip.Addr, rev uint64) bool {
 
 // Restored must be called after the last call of Restore. It drops gateways without a record. A network whose record
 // names no gateways gets all gateways of the pool.
-func (t *Terms) Restored() {
+func (t *Config) Restored() {
 	for n, o := range t.parts {
 		if o.gateways == nil {
 			o.gateways = t.Gateways()

@@ -14,8 +14,8 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// Terms is the configuration of one pool and of the networks that use it.
-type Terms struct {
+// Config is the configuration of one pool and of the networks that use it.
+type Config struct {
 	space.Pool
 	Options options.Pool                   // the options of the last request; common to all networks that share the pool
 	Added   map[string]options.Reservation // reservations beyond those in the options
@@ -52,28 +52,28 @@ func (o part) meets(other part) bool {
 func (o part) bounds() netipx.IPRange { return space.ID{Sub: o.sub, Range: o.exact}.Bounds() }
 
 // partFor returns a new part for the range sub, or for the requested range if sub stands for that.
-func (t *Terms) partFor(sub netip.Prefix) part {
+func (t *Config) partFor(sub netip.Prefix) part {
 	if sub == t.requested.Sub {
 		return part{sub: sub, exact: t.requested.Range}
 	}
 	return part{sub: sub}
 }
 
-func (t *Terms) idOf(o part) space.ID { return space.ID{Pool: t.Pool, Sub: o.sub, Range: o.exact} }
+func (t *Config) idOf(o part) space.ID { return space.ID{Pool: t.Pool, Sub: o.sub, Range: o.exact} }
 
 // has reports whether the network requested a gateway.
 func (o part) has(a netip.Addr) bool { return slices.Contains(o.gateways, a) }
 
 // New returns the configuration of a pool with one network.
-func New(id space.ID, o options.Pool) Terms {
-	return Terms{
+func New(id space.ID, o options.Pool) Config {
+	return Config{
 		Pool: id.Pool, Options: o, Added: map[string]options.Reservation{},
 		parts: []part{{sub: id.Sub, exact: id.Range, gave: len(o.Raw) > 0}}, gateways: map[netip.Addr]uint64{},
 	}
 }
 
 // Read returns the pool configuration in a record. It is unknown whether its networks exist.
-func Read(k space.Pool, r records.Pool) (Terms, error) {
+func Read(k space.Pool, r records.Pool) (Config, error) {
 	t := New(space.ID{Pool: k, Sub: r.SubPool}, options.Pool{})
 	t.parts = nil
 	for _, sub := range append([]netip.Prefix{r.SubPool}, r.More...) {
@@ -97,7 +97,7 @@ func Read(k space.Pool, r records.Pool) (Terms, error) {
 }
 
 // Record returns the record of the pool configuration.
-func (t *Terms) Record() records.Pool {
+func (t *Config) Record() records.Pool {
 	rec := records.Pool{SubPool: t.parts[0].sub, Options: t.Options.Raw, Reserved: options.Texts(t.Added)}
 	for _, o := range t.parts[1:] {
 		rec.More = append(rec.More, o.sub)
@@ -120,7 +120,7 @@ func (t *Terms) Record() records.Pool {
 }
 
 // Set replaces the options and the added reservations by those of a record.
-func (t *Terms) Set(o, reserved map[string]string) error {
+func (t *Config) Set(o, reserved map[string]string) error {
 	parsed, err := options.Parse(o, t.Prefix)
 	if err != nil {
 		return err
@@ -134,17 +134,17 @@ func (t *Terms) Set(o, reserved map[string]string) error {
 }
 
 // Draft returns a copy of the pool configuration, to be changed and written.
-func (t *Terms) Draft() Terms { return t.with(t.parts) }
+func (t *Config) Draft() Config { return t.with(t.parts) }
 
 // DraftFor returns a Draft for a request with a pool ID. The draft's methods treat id.Sub as the ID's whole range, also
 // if that range is not a prefix.
-func (t *Terms) DraftFor(id space.ID) *Terms {
+func (t *Config) DraftFor(id space.ID) *Config {
 	draft := t.Draft()
 	draft.requested = id
 	return &draft
 }
 
-func (t *Terms) with(parts []part) Terms {
+func (t *Config) with(parts []part) Config {
 	next := *t
 	next.Added, next.parts = maps.Clone(t.Added), slices.Clone(parts)
 	for n, o := range next.parts {
@@ -155,7 +155,7 @@ func (t *Terms) with(parts []part) Terms {
 
 // Adopt replaces the networks by those of a draft that was written. The network with the range fresh gets its state
 // from the draft; the other networks keep their current state.
-func (t *Terms) Adopt(draft Terms, fresh netip.Prefix) {
+func (t *Config) Adopt(draft Config, fresh netip.Prefix) {
 	for n, o := range draft.parts {
 		at := slices.IndexFunc(t.parts, func(have part) bool { return have.sub == o.sub && o.sub != fresh })
 		if at >= 0 {
@@ -166,7 +166,7 @@ func (t *Terms) Adopt(draft Terms, fresh netip.Prefix) {
 }
 
 // IDs returns the pool ID of each network.
-func (t *Terms) IDs() (list []space.ID) {
+func (t *Config) IDs() (list []space.ID) {
 	for _, o := range t.parts {
 		list = append(list, t.idOf(o))
 	}
@@ -174,7 +174,7 @@ func (t *Terms) IDs() (list []space.ID) {
 }
 
 // Ranges returns the Sub of each network's pool ID. The zero range is the whole pool.
-func (t *Terms) Ranges() (list []netip.Prefix) {
+func (t *Config) Ranges() (list []netip.Prefix) {
 	for _, o := range t.parts {
 		list = append(list, o.sub)
 	}
@@ -182,7 +182,7 @@ func (t *Terms) Ranges() (list []netip.Prefix) {
 }
 
 // Use notes that the network with a range exists.
-func (t *Terms) Use(sub netip.Prefix) {
+func (t *Config) Use(sub netip.Prefix) {
 	for n, o := range t.parts {
 		if o.sub == sub || len(t.parts) == 1 {
 			t.parts[n].adoptable = false
@@ -191,27 +191,27 @@ func (t *Terms) Use(sub netip.Prefix) {
 }
 
 // Doubtful marks all networks of the pool as possibly nonexistent, so that a new network may replace them.
-func (t *Terms) Doubtful() {
+func (t *Config) Doubtful() {
 	for n := range t.parts {
 		t.parts[n].adoptable = true
 	}
 }
 
 // Apart reports whether an address lies in the range of a network other than the one with the range sub.
-func (t *Terms) Apart(sub netip.Prefix, a netip.Addr) bool {
+func (t *Config) Apart(sub netip.Prefix, a netip.Addr) bool {
 	return len(t.parts) > 1 && slices.ContainsFunc(t.parts, func(o part) bool { return o.sub != sub && o.bounds().Contains(a) })
 }
 
 // Lacks reports whether the pool could have a network with this range, but has none.
-func (t *Terms) Lacks(sub netip.Prefix) bool {
+func (t *Config) Lacks(sub netip.Prefix) bool {
 	return t.Local() && !slices.ContainsFunc(t.parts, t.partFor(sub).meets)
 }
 
 // Add adds a network whose record was lost.
-func (t *Terms) Add(sub netip.Prefix) { t.parts = append(t.parts, t.partFor(sub)) }
+func (t *Config) Add(sub netip.Prefix) { t.parts = append(t.parts, t.partFor(sub)) }
 
 // Release notes that the network with a range is gone, and reports whether there was one.
-func (t *Terms) Release(sub netip.Prefix) bool {
+func (t *Config) Release(sub netip.Prefix) bool {
 	at := slices.IndexFunc(t.parts, func(o part) bool { return o.sub == sub })
 	if at >= 0 {
 		t.parts[at].releasing = true
@@ -221,7 +221,7 @@ func (t *Terms) Release(sub netip.Prefix) bool {
 
 // Leave returns the pool configuration without the networks that are gone, and the ranges of those networks. The
 // options are reset when the last network that set them is removed. If no network is left, last is true.
-func (t *Terms) Leave() (next Terms, removed []netip.Prefix, last bool) {
+func (t *Config) Leave() (next Config, removed []netip.Prefix, last bool) {
 	next = t.Draft()
 	next.parts = slices.DeleteFunc(next.parts, func(o part) bool { return o.releasing })
 	for _, o := range t.parts {
@@ -236,7 +236,7 @@ func (t *Terms) Leave() (next Terms, removed []netip.Prefix, last bool) {
 }
 
 // Reservation returns the reservation of a name.
-func (t *Terms) Reservation(name string) (options.Reservation, bool) {
+func (t *Config) Reservation(name string) (options.Reservation, bool) {
 	r, ok := t.Added[name]
 	if !ok {
 		r, ok = t.Options.Reserved[name]
@@ -245,7 +245,7 @@ func (t *Terms) Reservation(name string) (options.Reservation, bool) {
 }
 
 // Reservations returns all reservations by name.
-func (t *Terms) Reservations() map[string]options.Reservation {
+func (t *Config) Reservations() map[string]options.Reservation {
 	all := map[string]options.Reservation{}
 	maps.Copy(all, t.Options.Reserved)
 	maps.Copy(all, t.Added)
@@ -253,7 +253,7 @@ func (t *Terms) Reservations() map[string]options.Reservation {
 }
 
 // Rules returns the rules for the choice of addresses.
-func (t *Terms) Rules() allocator.Rules {
+func (t *Config) Rules() allocator.Rules {
 	reserved := map[string]netip.Addr{}
 	for name, r := range t.Reservations() {
 		reserved[name] = r.Addr

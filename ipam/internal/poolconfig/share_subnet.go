@@ -13,7 +13,7 @@ import (
 
 // ConflictingRange returns the range of an existing network that prevents a new network from having the range sub.
 // networks is the number of networks with the subnet.
-func (t *Terms) ConflictingRange(sub netip.Prefix, networks int) (conflict netip.Prefix, ok bool) {
+func (t *Config) ConflictingRange(sub netip.Prefix, networks int) (conflict netip.Prefix, ok bool) {
 	_, o := t.room(sub, networks)
 	if o == nil {
 		return conflict, false
@@ -23,7 +23,7 @@ func (t *Terms) ConflictingRange(sub netip.Prefix, networks int) (conflict netip
 
 // room returns the pool's parts with a new one for the range sub, or the part that conflicts with that range. A network
 // that was read from disk and not used since is replaced, if the remaining parts are enough for all existing networks.
-func (t *Terms) room(sub netip.Prefix, networks int) (parts []part, conflict *part) {
+func (t *Config) room(sub netip.Prefix, networks int) (parts []part, conflict *part) {
 	idle := networks == 0 && !slices.ContainsFunc(t.parts, func(o part) bool { return !o.adoptable })
 	for _, o := range t.parts {
 		switch {
@@ -43,14 +43,14 @@ func (t *Terms) room(sub netip.Prefix, networks int) (parts []part, conflict *pa
 
 // Idle reports whether a network with exactly this range was read from disk and has not used the
 // pool since.
-func (t *Terms) Idle(sub netip.Prefix) bool {
+func (t *Config) Idle(sub netip.Prefix) bool {
 	return slices.ContainsFunc(t.parts, func(o part) bool { return o.sub == sub && o.adoptable })
 }
 
 // Ask returns the pool configuration after a request for the pool by a network whose range conflicts with no other.
 // joins means that the network shares the pool. again means that a swarm repeats the request for its network, which
 // keeps its gateways.
-func (t *Terms) Ask(sub netip.Prefix, o options.Pool, networks int, again bool) (next Terms, joins bool, err error) {
+func (t *Config) Ask(sub netip.Prefix, o options.Pool, networks int, again bool) (next Config, joins bool, err error) {
 	has := func(o part) bool { return o.sub == sub }
 	parts := t.parts
 	if !again {
@@ -74,13 +74,13 @@ func (t *Terms) Ask(sub netip.Prefix, o options.Pool, networks int, again bool) 
 }
 
 // Same reports whether a draft would change nothing.
-func (t *Terms) Same(draft Terms) bool {
+func (t *Config) Same(draft Config) bool {
 	return slices.EqualFunc(t.parts, draft.parts, func(a, b part) bool { return a.bounds() == b.bounds() && a.gave == b.gave }) &&
 		len(t.Spare(draft)) == 0 && maps.Equal(t.Options.Raw, draft.Options.Raw) && len(t.Added) == len(draft.Added)
 }
 
 // joint returns the pool's common options after a further network joins. spare lists the gateways to be released.
-func (t *Terms) joint(o options.Pool, spare []netip.Addr) (options.Pool, error) {
+func (t *Config) joint(o options.Pool, spare []netip.Addr) (options.Pool, error) {
 	if len(t.Options.Raw) > 0 {
 		if len(o.Raw) > 0 && !maps.Equal(o.Raw, t.Options.Raw) {
 			return o, fmt.Errorf("subnet %s is shared with a network that has %s, but here it has %s; set the same --ipam-opt, or none",
@@ -99,7 +99,7 @@ func (t *Terms) joint(o options.Pool, spare []netip.Addr) (options.Pool, error) 
 // Refuse returns the error for a requested range, sub, that conflicts with the range conflict. by names the network
 // that has the conflicting range, and gone says what to do if that network is gone; both may be empty. host has the
 // host's routes and addresses.
-func (t *Terms) Refuse(sub, conflict netip.Prefix, by, gone string, host []netip.Prefix) error {
+func (t *Config) Refuse(sub, conflict netip.Prefix, by, gone string, host []netip.Prefix) error {
 	const remove = "choose another subnet, or remove the network that has it"
 	if len(t.parts) > 1 { // it is unknown which network has which range
 		by, gone = "", ""
@@ -136,7 +136,7 @@ func (t *Terms) Refuse(sub, conflict netip.Prefix, by, gone string, host []netip
 
 // beside suggests a range that no network has. It is the other half of the range that contains sub,
 // or of a larger one, if possible without a gateway or an address of the host.
-func (t *Terms) beside(sub netip.Prefix, host []netip.Prefix) (found netip.Prefix) {
+func (t *Config) beside(sub netip.Prefix, host []netip.Prefix) (found netip.Prefix) {
 	for ; sub.Bits() > t.Prefix.Bits(); sub = netip.PrefixFrom(sub.Addr(), sub.Bits()-1).Masked() {
 		b := sibling(sub)
 		switch {

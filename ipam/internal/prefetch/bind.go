@@ -36,7 +36,7 @@ type Labeler func(ctx context.Context, subnet netip.Prefix, a netip.Addr, endpoi
 // Bind records the new user of an address, and returns its labels. It waits for the server unless the record already has
 // the answer, or the plugin has just started. Without an answer, it returns no labels and no refusal: the outcome is
 // applied later, through Host.Label. The last argument is ignored.
-func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use, _ bool) (map[string]string, error) {
+func (s *Pool) Bind(ctx context.Context, a netip.Addr, u Use, _ bool) (map[string]string, error) {
 	defer s.Changed()
 	wait := false
 	err := s.save(ctx, func(st *state) {
@@ -58,7 +58,7 @@ func (s *Stock) Bind(ctx context.Context, a netip.Addr, u Use, _ bool) (map[stri
 }
 
 // startingUp reports whether the engine may still be starting the containers that the network had before a reboot.
-func (s *Stock) startingUp() bool { return s.fromDisk && s.host.Now().Sub(s.loaded) < startupTime }
+func (s *Pool) startingUp() bool { return s.fromDisk && s.client.Now().Sub(s.loaded) < startupTime }
 
 // acceptedWithoutLabels reports whether the server has bound an endpoint with these options, and sent no labels.
 func (r record) acceptedWithoutLabels(options map[string]string) bool {
@@ -71,7 +71,7 @@ func (r record) acceptedWithoutLabels(options map[string]string) bool {
 }
 
 // Name notes the name of the container that has an address. It does not wait for the server.
-func (s *Stock) Name(ctx context.Context, a netip.Addr, name string) error {
+func (s *Pool) Name(ctx context.Context, a netip.Addr, name string) error {
 	if u := s.snapshot().Grants[a].Use; u.Endpoint == "" || u.Name == name {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (s *Stock) Name(ctx context.Context, a netip.Addr, name string) error {
 }
 
 // bindLocked tells the server which endpoint has an address; callLock is held.
-func (s *Stock) bindLocked(ctx context.Context, a netip.Addr) error {
+func (s *Pool) bindLocked(ctx context.Context, a netip.Addr) error {
 	u, q := s.snapshot().Grants[a].Use, ipamapi.Request{Address: a}
 	if u.Endpoint != "" {
 		q.Endpoint, q.Name, q.MAC, q.Options = u.Endpoint, u.Name, u.MAC, u.Options
@@ -107,11 +107,11 @@ func (s *Stock) bindLocked(ctx context.Context, a netip.Addr) error {
 }
 
 // label applies the recorded labels to the endpoints. After the server has refused a bind, the endpoint has none.
-func (s *Stock) label(ctx context.Context) (err error) {
+func (s *Pool) label(ctx context.Context) (err error) {
 	r := s.snapshot()
 	for a, g := range r.Grants {
-		if g.Use.Endpoint != "" && (g.Bound || g.Refused != "") && s.host.Label != nil {
-			err = cmp.Or(err, s.host.Label(ctx, r.Subnet, a, g.Use.Endpoint, g.Labels))
+		if g.Use.Endpoint != "" && (g.Bound || g.Refused != "") && s.client.Label != nil {
+			err = cmp.Or(err, s.client.Label(ctx, r.Subnet, a, g.Use.Endpoint, g.Labels))
 		}
 	}
 	return err

@@ -75,7 +75,7 @@ func (v *server) with(ctx context.Context, t token, f func() error) error {
 }
 
 // call sends one request to the server. Each call has its own connection, so a new token or CA applies at once.
-func (h *Host) call(ctx context.Context, v *server, name string, q ipamapi.Request) (a ipamapi.Answer, err error) {
+func (h *Client) call(ctx context.Context, v *server, name string, q ipamapi.Request) (a ipamapi.Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, h.CallTime)
 	defer cancel()
 	var timedOut *time.Time
@@ -133,7 +133,7 @@ func (h *Host) call(ctx context.Context, v *server, name string, q ipamapi.Reque
 }
 
 // transport returns the HTTP transport for a server, which uses no proxy, with the base URL and the bearer token.
-func (h *Host) transport(url string) (t *http.Transport, base, secret string, err error) {
+func (h *Client) transport(url string) (t *http.Transport, base, secret string, err error) {
 	t = &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10}
 	name := options.ServerName(url)
 	if strings.HasPrefix(url, "unix:") {

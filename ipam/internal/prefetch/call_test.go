@@ -16,7 +16,7 @@ func TestTokenAndCAFilesAreReadInAnyEditorsEncoding(t *testing.T) {
 	server := httptest.NewTLSServer(http.NotFoundHandler())
 	defer server.Close()
 	certificates := inputtest.Files(string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
-	h := &Host{Dir: t.TempDir()}
+	h := &Client{Dir: t.TempDir()}
 	dir := filepath.Join(h.Dir, "servers")
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)

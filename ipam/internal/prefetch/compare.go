@@ -16,7 +16,7 @@ import (
 type Status struct {
 	URL     string `json:"url"`
 	Spare   int    `json:"spare"` // addresses that are neither used, bound to a name nor in quarantine
-	Trouble string `json:"trouble,omitempty"`
+	Warning string `json:"trouble,omitempty"`
 	// Unknown has the addresses that the server lists for this host, which has no record of them.
 	Unknown []netip.Addr `json:"unknown,omitempty"`
 	// Unlisted has the addresses of this host that the server does not list.
@@ -26,7 +26,7 @@ type Status struct {
 }
 
 // Status returns the state of the prefetch pool, without waiting for the server. The address pool must not be locked.
-func (s *Stock) Status() *Status {
+func (s *Pool) Status() *Status {
 	if !s.snapshot().watched {
 		s.note(func(st *state) { st.watched = true })
 	}
@@ -45,12 +45,12 @@ func (s *Stock) Status() *Status {
 			problems = append(problems, fmt.Sprintf("address %s: %s", a, g.Refused))
 		}
 	}
-	st.Trouble = strings.Join(problems[:min(len(problems), 8)], "; ")
+	st.Warning = strings.Join(problems[:min(len(problems), 8)], "; ")
 	return st
 }
 
 // Unreleased describes the networks whose release has failed so far.
-func (h *Host) Unreleased() (list []string) {
+func (h *Client) Unreleased() (list []string) {
 	for _, s := range h.all() {
 		if st := s.snapshot(); st.phase == leaving && st.syncErr != nil {
 			what := "a network that could not be created"
@@ -65,7 +65,7 @@ func (h *Host) Unreleased() (list []string) {
 
 // compareLocked fetches the server's list of this host's addresses, finds the addresses that only the server or only this
 // host knows (orphans), and allocates the addresses that are missing; callLock is held.
-func (s *Stock) compareLocked(ctx context.Context) error {
+func (s *Pool) compareLocked(ctx context.Context) error {
 	response, err := s.callServerLocked(ctx, ipamapi.List, ipamapi.Request{})
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (s *Stock) compareLocked(ctx context.Context) error {
 			return err
 		}
 	}
-	now := s.host.Now()
+	now := s.client.Now()
 	s.note(func(st *state) {
 		st.compared = now
 		st.full = nil
@@ -106,9 +106,9 @@ func (s *Stock) compareLocked(ctx context.Context) error {
 
 // missing returns the addresses to allocate at the server: those that must stay on this host, but that the
 // Stock lacks. It includes lost addresses that are listed again, because only an allocation returns their MAC address.
-func (s *Stock) missing(listed map[netip.Addr]bool) (list []netip.Addr) {
+func (s *Pool) missing(listed map[netip.Addr]bool) (list []netip.Addr) {
 	r := s.snapshot()
-	s.inPool(func(b *allocator.Book, _ int) {
+	s.inPool(func(b *allocator.Allocator, _ int) {
 		list = b.Reserved()
 		for a, g := range r.Grants {
 			if s.neededLocked(b, a) || g.Lost && listed[a] {
@@ -122,7 +122,7 @@ func (s *Stock) missing(listed map[netip.Addr]bool) (list []netip.Addr) {
 
 // ReleaseOrphans compares the Stock with the server's list, and frees the orphans that no container has: all, or only
 // the given one.
-func (s *Stock) ReleaseOrphans(ctx context.Context, only netip.Addr) (freed []netip.Addr, err error) {
+func (s *Pool) ReleaseOrphans(ctx context.Context, only netip.Addr) (freed []netip.Addr, err error) {
 	err = s.request(ctx, func(ctx context.Context) (err error) {
 		if s.snapshot().Taking != nil {
 			err = s.allocateLocked(ctx, netip.Addr{})

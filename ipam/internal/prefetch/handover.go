@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// HandoverTime is how long a request waits for another host's spare address. That host hears of it within TendTime
+	// HandoverTime is how long a request waits for another host's spare address. That host hears of it within SyncInterval
 	// and minPollPause.
 	HandoverTime = 7 * time.Second
 	retryPause   = 500 * time.Millisecond // the pause between two attempts to allocate such an address
@@ -23,8 +23,8 @@ type pendingError struct{ error }
 
 // GetStatic is like Get, for a request that no other address will satisfy. If another host has the address, it waits
 // for that host's decision.
-func (s *Stock) GetStatic(ctx context.Context, want netip.Addr) error {
-	waiting, cancel := context.WithTimeout(ctx, s.host.HandoverTime)
+func (s *Pool) GetStatic(ctx context.Context, want netip.Addr) error {
+	waiting, cancel := context.WithTimeout(ctx, s.client.HandoverTime)
 	defer cancel()
 	for {
 		err := s.Get(ctx, want)
@@ -41,8 +41,8 @@ func (s *Stock) GetStatic(ctx context.Context, want netip.Addr) error {
 
 // yieldSparesLocked polls the server for addresses that other hosts want, and releases those that are spare. The next
 // poll tells the server that this host keeps the others; callLock is held.
-func (s *Stock) yieldSparesLocked(ctx context.Context) error {
-	now := s.host.Now()
+func (s *Pool) yieldSparesLocked(ctx context.Context) error {
+	now := s.client.Now()
 	if st := s.snapshot(); !st.handover || now.Sub(st.polled) < minPollPause {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (s *Stock) yieldSparesLocked(ctx context.Context) error {
 }
 
 // yieldLocked releases those of the wanted addresses that are spare; callLock is held.
-func (s *Stock) yieldLocked(ctx context.Context, wanted []netip.Addr) error {
+func (s *Pool) yieldLocked(ctx context.Context, wanted []netip.Addr) error {
 	spares, _, _ := s.unused()
 	spares = slices.DeleteFunc(spares, func(a netip.Addr) bool { return !slices.Contains(wanted, a) })
 	for _, a := range spares {

@@ -34,22 +34,22 @@ import (
 
 const keys = "ipam/server/" // the prefix of record keys; the Key of the "network" request follows
 
-// Host holds this host's prefetch pools, one [Stock] for each network. Set all its exported fields.
-type Host struct {
-	ID, Name string
-	Dir      string // the state directory
-	CallTime time.Duration
-	TendTime time.Duration
-	Disk     records.Store
-	Label    Labeler
-	Now      func() time.Time
-	Log      logrus.FieldLogger
-	Wake     chan struct{} // the channel that wakes Run; it must have capacity 1
+// Client holds this host's prefetch pools, one [Stock] for each network. Set all its exported fields.
+type Client struct {
+	ID, Name     string
+	Dir          string // the state directory
+	CallTime     time.Duration
+	SyncInterval time.Duration
+	Disk         records.Store
+	Label        Labeler
+	Now          func() time.Time
+	Log          logrus.FieldLogger
+	Wake         chan struct{} // the channel that wakes Run; it must have capacity 1
 
 	HandoverTime time.Duration
 
-	mu     sync.Mutex // guards the list only
-	stocks []*Stock
+	mu    sync.Mutex // guards the list only
+	pools []*Pool
 }
 
 // Check returns an error if the record of a Stock cannot be decoded.
@@ -65,8 +65,8 @@ func Check(r store.Record) error {
 }
 
 // Load reads the prefetch pools from disk. Those that serve no address pool when Run starts are released.
-func (h *Host) Load(ctx context.Context) error {
-	h.stocks = nil
+func (h *Client) Load(ctx context.Context) error {
+	h.pools = nil
 	err := h.Disk.Each(ctx, keys, func(r store.Record) error {
 		var rec record
 		err := store.Decode(r.Key, r.Value, &rec)
@@ -81,33 +81,33 @@ func (h *Host) Load(ctx context.Context) error {
 	}
 	// A crash can leave a second, empty Stock for a network. Sort the one with the addresses first, so that Serve finds
 	// it.
-	slices.SortStableFunc(h.stocks, func(a, b *Stock) int { return len(b.snapshot().Grants) - len(a.snapshot().Grants) })
+	slices.SortStableFunc(h.pools, func(a, b *Pool) int { return len(b.snapshot().Grants) - len(a.snapshot().Grants) })
 	return h.loadStatic(ctx)
 }
 
-func (h *Host) add(r record, p phase) *Stock {
-	s := &Stock{host: h, server: &server{url: r.URL, joining: make(token, 1)}, callLock: make(token, 1), loaded: h.Now()}
+func (h *Client) add(r record, p phase) *Pool {
+	s := &Pool{client: h, server: &server{url: r.URL, joining: make(token, 1)}, callLock: make(token, 1), loaded: h.Now()}
 	s.disk = h.Disk
 	s.fromDisk = p == awaitingPool
 	s.current.Store(&state{record: r, phase: p})
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if i := slices.IndexFunc(h.stocks, func(o *Stock) bool { return o.url == r.URL }); i >= 0 {
-		s.server = h.stocks[i].server
+	if i := slices.IndexFunc(h.pools, func(o *Pool) bool { return o.url == r.URL }); i >= 0 {
+		s.server = h.pools[i].server
 	}
-	h.stocks = append(h.stocks, s)
+	h.pools = append(h.pools, s)
 	return s
 }
 
-func (h *Host) all() []*Stock {
+func (h *Client) all() []*Pool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.Clone(h.stocks)
+	return slices.Clone(h.pools)
 }
 
 // Join requests a network from a server, and returns a Stock for it. If no pool uses that Stock, the caller calls
 // Abandon.
-func (h *Host) Join(ctx context.Context, url string, q ipamapi.Request) (*Stock, error) {
+func (h *Client) Join(ctx context.Context, url string, q ipamapi.Request) (*Pool, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.CallTime)
 	defer cancel()
 	q.Key = rand.Text()
@@ -129,10 +129,10 @@ func (h *Host) Join(ctx context.Context, url string, q ipamapi.Request) (*Stock,
 
 // Abandon is like Leave, for a Stock that no pool has used. If the request was to restore a network with running
 // containers, the server is not told, because it would free their addresses.
-func (s *Stock) Abandon(ctx context.Context) {
+func (s *Pool) Abandon(ctx context.Context) {
 	if plugin.HasRunningContainers(ctx) {
 		if err := s.forget(context.WithoutCancel(ctx)); err != nil {
-			s.host.Log.WithError(err).Warn("could not delete the record of a network that was not restored")
+			s.client.Log.WithError(err).Warn("could not delete the record of a network that was not restored")
 		}
 	}
 	s.Leave()
@@ -140,9 +140,9 @@ func (s *Stock) Abandon(ctx context.Context) {
 
 // openLocked records a new Stock and requests its network. mustRelease says whether a failure leaves something to
 // release at the server; joining is held.
-func (s *Stock) openLocked(ctx context.Context) (mustRelease bool, err error) {
-	stuck := map[*Stock]error{} // pending releases that have failed
-	for _, o := range s.host.all() {
+func (s *Pool) openLocked(ctx context.Context) (mustRelease bool, err error) {
+	stuck := map[*Pool]error{} // pending releases that have failed
+	for _, o := range s.client.all() {
 		if o.server != s.server || o.snapshot().phase == serving {
 			continue
 		}
@@ -170,19 +170,19 @@ func (s *Stock) openLocked(ctx context.Context) (mustRelease bool, err error) {
 }
 
 // repeats reports whether o has made the same request for a network, and got no response.
-func (s *Stock) repeats(o *Stock) bool {
+func (s *Pool) repeats(o *Pool) bool {
 	q, old := s.snapshot().Request, o.snapshot()
 	q.Key = old.Request.Key
 	return old.Network == "" && reflect.DeepEqual(q, old.Request)
 }
 
 // joinLocked makes the server's "network" call, unless its response is already recorded. callLock is held.
-func (s *Stock) joinLocked(ctx context.Context) error {
+func (s *Pool) joinLocked(ctx context.Context) error {
 	old := s.snapshot()
 	if old.Network != "" {
 		return nil
 	}
-	a, err := s.host.call(ctx, s.server, ipamapi.Network, old.Request)
+	a, err := s.client.call(ctx, s.server, ipamapi.Network, old.Request)
 	if err != nil {
 		return err
 	}
@@ -195,17 +195,17 @@ func (s *Stock) joinLocked(ctx context.Context) error {
 }
 
 // Key returns the address pool that the Stock is for.
-func (s *Stock) Key() space.Pool {
+func (s *Pool) Key() space.Pool {
 	return space.Pool{Space: space.Served(options.ServerName(s.url)), Prefix: s.snapshot().Subnet}
 }
 
 // Same reports whether two Stocks belong to the same network. URLs are not compared, because a server may have several.
-func (s *Stock) Same(o *Stock) bool {
+func (s *Pool) Same(o *Pool) bool {
 	return o != nil && s.snapshot().Network == o.snapshot().Network && s.snapshot().Subnet == o.snapshot().Subnet
 }
 
 // Serve connects an address pool to its Stock and returns the Stock, or nil if there is none.
-func (h *Host) Serve(k space.Pool, p Pool) *Stock {
+func (h *Client) Serve(k space.Pool, p AddressPool) *Pool {
 	for _, s := range h.all() {
 		if s.Key() == k && s.claim(p) {
 			return s
@@ -215,7 +215,7 @@ func (h *Host) Serve(k space.Pool, p Pool) *Stock {
 }
 
 // claim connects a pool to the Stock, unless its network is being released.
-func (s *Stock) claim(p Pool) (ok bool) {
+func (s *Pool) claim(p AddressPool) (ok bool) {
 	s.note(func(st *state) {
 		ok = st.phase <= serving
 		if ok {
@@ -228,7 +228,7 @@ func (s *Stock) claim(p Pool) (ok bool) {
 
 // Find returns the Stock that serves a pool with the subnet, if that pool has assigned the address a or a is zero. The
 // driver calls Find for every network, so it searches the Stocks, of which most hosts have none, and not the pools.
-func (h *Host) Find(subnet netip.Prefix, a netip.Addr) *Stock {
+func (h *Client) Find(subnet netip.Prefix, a netip.Addr) *Pool {
 	for _, s := range h.all() {
 		if st := s.snapshot(); st.Subnet == subnet && st.hasPool() && (!a.IsValid() || s.Taken(a)) {
 			return s
@@ -238,13 +238,13 @@ func (h *Host) Find(subnet netip.Prefix, a netip.Addr) *Stock {
 }
 
 // Leave marks the Stock as no longer used by a pool. Run then releases the network at the server.
-func (s *Stock) Leave() {
+func (s *Pool) Leave() {
 	s.note(func(st *state) { st.phase = max(st.phase, leaving) })
 	s.Changed()
 }
 
 // releaseLocked frees all that this host has in the network, unless another Stock has the same network; joining is held.
-func (s *Stock) releaseLocked(ctx context.Context) error {
+func (s *Pool) releaseLocked(ctx context.Context) error {
 	return s.with(ctx, s.callLock, func() error {
 		s.note(func(st *state) {
 			if st.phase == awaitingPool {
@@ -254,31 +254,31 @@ func (s *Stock) releaseLocked(ctx context.Context) error {
 		if s.snapshot().phase != leaving { // meanwhile, a pool has claimed the Stock, or another release has ended
 			return nil
 		}
-		all := s.host.all()
+		all := s.client.all()
 		err := s.joinLocked(ctx) // if the response was lost, get the network's ID, which shows whether another Stock has the network
 		r := s.snapshot()
 		if isUnreachable(err) {
 			return err
 		}
-		if !slices.ContainsFunc(all, func(o *Stock) bool { // without an ID, the network may be that of any other Stock
+		if !slices.ContainsFunc(all, func(o *Pool) bool { // without an ID, the network may be that of any other Stock
 			return o.snapshot().phase == serving && o.snapshot().Network != "" && (s.Same(o) || r.Network == "")
 		}) {
-			if _, err = s.host.call(ctx, s.server, ipamapi.ReleaseNetwork, ipamapi.Request{Network: r.Network, Key: r.Request.Key}); isUnreachable(err) {
+			if _, err = s.client.call(ctx, s.server, ipamapi.ReleaseNetwork, ipamapi.Request{Network: r.Network, Key: r.Request.Key}); isUnreachable(err) {
 				return err
 			} else if err != nil {
-				s.host.Log.WithError(err).Warnf("subnet %s was not released; free this host's addresses at the server", r.Subnet)
+				s.client.Log.WithError(err).Warnf("subnet %s was not released; free this host's addresses at the server", r.Subnet)
 			}
 		}
 		return s.forget(ctx)
 	})
 }
 
-func (s *Stock) forget(ctx context.Context) error {
+func (s *Pool) forget(ctx context.Context) error {
 	if err := s.deleteRecord(ctx); err != nil {
 		return err
 	}
-	s.host.mu.Lock()
-	defer s.host.mu.Unlock()
-	s.host.stocks = slices.DeleteFunc(s.host.stocks, func(o *Stock) bool { return o == s })
+	s.client.mu.Lock()
+	defer s.client.mu.Unlock()
+	s.client.pools = slices.DeleteFunc(s.client.pools, func(o *Pool) bool { return o == s })
 	return nil
 }

@@ -26,7 +26,7 @@ const (
 type state struct {
 	record
 	phase    phase
-	pool     Pool
+	pool     AddressPool
 	retiring netip.Addr // the address that is being recorded for release
 
 	compared time.Time    // when the server's list was last compared; zero after a call with an unknown outcome

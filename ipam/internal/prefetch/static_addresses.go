@@ -10,7 +10,7 @@ import (
 
 // SetStatic starts or ends the hold on an address that a container has requested with --ip. A static address is neither
 // released at the server nor chosen for another container.
-func (s *Stock) SetStatic(ctx context.Context, a netip.Addr, static bool) error {
+func (s *Pool) SetStatic(ctx context.Context, a netip.Addr, static bool) error {
 	if s.snapshot().Grants[a].static == static {
 		return nil
 	}
@@ -19,13 +19,13 @@ func (s *Stock) SetStatic(ctx context.Context, a netip.Addr, static bool) error 
 
 // IsStatic reports whether an address is held for --ip. If no static record lists the address, only the pool's
 // allocator b says so. The pool's lock is held.
-func (s *Stock) IsStatic(b *allocator.Book, a netip.Addr) bool {
+func (s *Pool) IsStatic(b *allocator.Allocator, a netip.Addr) bool {
 	return s.snapshot().Grants[a].static || allocator.IsNumber(b.At(a).Name)
 }
 
 // idleStatic returns the addresses that are held for --ip and that no container has, in ascending order.
-func (s *Stock) idleStatic() (list []netip.Addr) {
-	s.inPool(func(b *allocator.Book, _ int) {
+func (s *Pool) idleStatic() (list []netip.Addr) {
+	s.inPool(func(b *allocator.Allocator, _ int) {
 		list = slices.DeleteFunc(s.Granted(), func(a netip.Addr) bool { return !s.IsStatic(b, a) || b.Taken(a) })
 	})
 	slices.SortFunc(list, netip.Addr.Compare)

@@ -41,7 +41,7 @@ func (r record) batch() (store.Batch, error) {
 }
 
 // loadStatic marks the static addresses of the loaded Stocks. It drops what an earlier release has released meanwhile.
-func (h *Host) loadStatic(ctx context.Context) error {
+func (h *Client) loadStatic(ctx context.Context) error {
 	records := map[string]staticRecord{}
 	err := h.Disk.Each(ctx, staticKeys, func(r store.Record) error {
 		var held staticRecord

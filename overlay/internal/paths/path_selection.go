@@ -366,7 +366,7 @@ func (x *Finder) Detour(to datapath.Key, peers []cluster.Peer) *cluster.Detour {
 		return &cluster.Detour{Reason: p.reason}
 	}
 	d := &cluster.Detour{By: "a host that is gone", Since: p.since.UTC(), Reason: p.reason}
-	if i := slices.IndexFunc(peers, func(o cluster.Peer) bool { return o.Cipher != nil && o.Cipher.Key == p.via }); i >= 0 {
+	if i := slices.IndexFunc(peers, func(o cluster.Peer) bool { return o.WireGuard != nil && o.WireGuard.Key == p.via }); i >= 0 {
 		d.By = peers[i].Name
 	}
 	return d

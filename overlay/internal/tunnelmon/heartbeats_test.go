@@ -137,7 +137,7 @@ func TestEncryptedTunnelIsMonitoredSeparately(t *testing.T) {
 	x, other := newMonitor("a", time.Second), newMonitor("b", time.Second)
 	peer := func(id string) []cluster.Peer {
 		return []cluster.Peer{{
-			ID: id, Name: id, VTEP: vtep(1), Networks: []uint32{1, 2}, Cipher: &datapath.PeerState{Endpoint: netip.AddrPortFrom(vtep(1), 7957)},
+			ID: id, Name: id, VTEP: vtep(1), Networks: []uint32{1, 2}, WireGuard: &datapath.PeerState{Endpoint: netip.AddrPortFrom(vtep(1), 7957)},
 		}}
 	}
 	links := x.update(peer("b"), nets, now)

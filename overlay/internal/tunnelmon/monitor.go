@@ -105,8 +105,8 @@ func (x *Monitor) update(peers []cluster.Peer, nets map[uint32]record.Network, n
 			current[w] = true
 			t, port, to := x.hosts[w], n.Port, p.VTEP
 			switch {
-			case w.encryption == record.EncryptWireGuard && p.Cipher != nil:
-				port, to = p.Cipher.Endpoint.Port(), p.Cipher.Key.Addr()
+			case w.encryption == record.EncryptWireGuard && p.WireGuard != nil:
+				port, to = p.WireGuard.Endpoint.Port(), p.WireGuard.Key.Addr()
 			case w.encryption == record.EncryptIPsec && p.IPsec != nil:
 				port, to = 0, p.IPsec.Key.Addr()
 			}

@@ -47,7 +47,7 @@ func newMonitorWithPeer(t *testing.T, now time.Time) (*Monitor, []string) {
 		nets[vni] = n
 	}
 	x := newMonitor("a", 10*time.Second)
-	links := x.update([]cluster.Peer{{ID: "b", Name: "b", VTEP: vtep(1), Networks: []uint32{42, 43}, Cipher: &datapath.PeerState{}}}, nets, now)
+	links := x.update([]cluster.Peer{{ID: "b", Name: "b", VTEP: vtep(1), Networks: []uint32{42, 43}, WireGuard: &datapath.PeerState{}}}, nets, now)
 	if len(links) != 2 {
 		t.Fatalf("links %v", links)
 	}

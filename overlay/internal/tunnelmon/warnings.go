@@ -20,7 +20,7 @@ const (
 )
 
 // Warnings returns a warning for each tunnel on which heartbeats are missing in either direction.
-func (x *Monitor) Warnings(now time.Time) (list []cluster.Trouble) {
+func (x *Monitor) Warnings(now time.Time) (list []cluster.Warning) {
 	reach := x.c.Reach()
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -48,9 +48,9 @@ func (x *Monitor) Warnings(now time.Time) (list []cluster.Trouble) {
 		if w.encryption != record.EncryptWireGuard && reach[w.id].NAT != nil {
 			why, remedy = fmt.Sprintf("VNI %d: %s", t.vni, NATReason), NATRemedy
 		}
-		list = append(list, cluster.Trouble{Peer: t.name, ID: w.id, Since: since.UTC(), Reason: why, Remedy: remedy})
+		list = append(list, cluster.Warning{Peer: t.name, ID: w.id, Since: since.UTC(), Reason: why, Remedy: remedy})
 	}
-	slices.SortFunc(list, func(a, b cluster.Trouble) int { return cmp.Compare(a.Peer, b.Peer) })
+	slices.SortFunc(list, func(a, b cluster.Warning) int { return cmp.Compare(a.Peer, b.Peer) })
 	return list
 }
 

@@ -66,7 +66,7 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 	}
 	c := overlay.Config{
 		Host: id, Name: name, Boot: p.run, Kept: p.weft, Network: p.kernel, Sealer: p.kernel, IPsec: p.kernel, Moved: p.kernel.Moved(), Underlay: s.underlay,
-		Join: join, Swarm: s.scope == scopeGlobal, Grace: grace, Log: log, CipherPort: EncryptionPort(port), Encrypt: encrypt.Or(""),
+		Join: join, Swarm: s.scope == scopeGlobal, Grace: grace, Log: log, WireGuardPort: EncryptionPort(port), Encrypt: encrypt.Or(""),
 		Routes: p.kernel.MemberRoutes,
 	}
 	if s.secret != "" && s.join == "" {

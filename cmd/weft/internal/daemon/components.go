@@ -136,7 +136,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 // come from another machine.
 func (p *components) adoptRecords(ctx context.Context, s Settings, log *logrus.Logger) error {
 	// Recovery stops before it changes anything if a newer release wrote a record.
-	if err := cmp.Or(driver.Readable(ctx, p.weft, p.run), ipam.Readable(ctx, p.weft)); err != nil {
+	if err := cmp.Or(driver.CheckRecords(ctx, p.weft, p.run), ipam.CheckRecords(ctx, p.weft)); err != nil {
 		return err
 	}
 	// Releases from before the setting INSTANCE had no source address check, so their networks stay unchecked.
@@ -169,7 +169,7 @@ func (p *components) recoverNetworks(ctx context.Context, s Settings, rebooted b
 	if err := p.driver.TrackPolicies(ctx); err != nil {
 		log.WithError(err).Warn("could not record the containers that run under policies of `weft policy set`")
 	}
-	if err := p.driver.DropForgottenNetworks(ctx, s.beforeEngine); err != nil {
+	if err := p.driver.DropStaleNetworks(ctx, s.beforeEngine); err != nil {
 		return err
 	}
 	if rebooted && s.scope == scopeGlobal { // No allocator outlives a boot, so the next one repeats all that it knows.

@@ -184,7 +184,7 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 	doc := hoststatus.Empty()
 	doc.Version, doc.Commit, doc.Instance = d.process.Version, d.process.Commit, d.settings.instance
 	doc.Installation = d.settings.installation()
-	doc.RegistrationKept = d.registration.Declined()
+	doc.RegistrationDeclined = d.registration.Declined()
 	switch {
 	case err != nil:
 		doc.Phase, doc.Error = hoststatus.Failed, err.Error()
@@ -205,7 +205,7 @@ func (d *daemon) host(ctx context.Context) (hoststatus.Host, error) {
 		}
 		addresses := p.ipam.Status(ctx)
 		doc.Pools, doc.DHCP, doc.Unreleased = addresses.Pools, addresses.DHCP, addresses.Unreleased
-		doc.KeptNames = addresses.KeptNames
+		doc.SavedBindings = addresses.SavedBindings
 		doc.IdleLeases = addresses.IdleLeases
 		doc.StaticRanges = addresses.StaticRanges
 		doc.DisplacedNames = addresses.DisplacedNames

@@ -57,8 +57,8 @@ func (p *components) ipamCalls() driver.IPAM {
 		PoolOfAddress: func(lan string, subnet netip.Prefix, a netip.Addr) string {
 			return p.ipam.PoolOfAddress(lan, subnet, a)
 		},
-		ReleaseForgottenPool: func(ctx context.Context, poolID string, auxiliary []netip.Addr) ([]string, bool) {
-			return p.ipam.ReleaseForgottenPool(ctx, poolID, auxiliary)
+		ReleaseStalePool: func(ctx context.Context, poolID string, auxiliary []netip.Addr) ([]string, bool) {
+			return p.ipam.ReleaseStalePool(ctx, poolID, auxiliary)
 		},
 		RestoreReservation: func(ctx context.Context, poolID, reservation string) {
 			p.ipam.RestoreReservation(ctx, poolID, reservation)
@@ -81,7 +81,7 @@ func (p *components) ipamCalls() driver.IPAM {
 		Ownership: func(lan string, subnet netip.Prefix, a netip.Addr) (string, bool) {
 			return p.ipam.Ownership(lan, subnet, a)
 		},
-		Served: func(subnet netip.Prefix) bool { return p.ipam.StockOf(subnet, netip.Addr{}) != nil },
+		Served: func(subnet netip.Prefix) bool { return p.ipam.PrefetchPool(subnet, netip.Addr{}) != nil },
 		ServerGateway: func(subnet netip.Prefix) netip.Addr {
 			return p.ipam.ServerGateway(subnet)
 		},

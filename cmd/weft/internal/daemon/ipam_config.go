@@ -21,7 +21,7 @@ func (p *components) ipamConfig(s Settings, hostName string, rebooted bool, log 
 	history, _ := s.historyTime() // Settings.warnings reports an invalid HISTORY.
 	c := ipam.Config{
 		State: s.state, Label: p.driver.SetLabels, OwnershipChanged: p.driver.OwnershipChanged, OnlyOverlays: p.driver.OnlyOverlays,
-		Led: s.scope == scopeGlobal, Parents: p.driver.LinksWith,
+		LeaderAssigns: s.scope == scopeGlobal, Parents: p.driver.LinksWith,
 		Store: p.weft, HostID: p.hostID, HostName: hostName, Host: p.kernel.InUse,
 		Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree,
 		Used: p.driver.Used, Holds: p.driver.Holds, Lost: p.driver.Lost, Elsewhere: p.driver.Elsewhere,

@@ -36,7 +36,7 @@ import (
 // again.
 var (
 	backupPrefixes = []string{instanceKey, machineKey, hostIDKey, duidKey, formerDUIDsKey, "ipam/replaced-duids", "ipam/ula", "swarm/self", rareSubnetsKey,
-		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.RememberedPrefix, record.KeptPortsPrefix, "port-grants/", "fixed-subnets/",
+		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.SavedPortsPrefix, record.RemovedNetworkPortsPrefix, "port-grants/", "fixed-subnets/",
 		"pooluser/", "owndns/", "router/", "last-groups/", "network-name/", "saved-policy/", "egress-switch/", "vpn",
 		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/dhcp-static/", "ipam/dhcp-mac/", "ipam/dhcp-displaced/", "ipam/dhcp-granted/",

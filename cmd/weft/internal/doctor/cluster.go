@@ -24,7 +24,7 @@ func checkGossipPorts(f Facts) (list []health.Finding) {
 				x := health.PortClosed.Of("host "+o.Name, "%v", err)
 				forget := "if it will not return: " + steps.Line("weft", "cluster", "forget", o.Name)
 				switch {
-				case err == nil && slices.ContainsFunc(p.Cluster.Troubles, func(t cluster.Trouble) bool { return t.ID == o.ID }):
+				case err == nil && slices.ContainsFunc(p.Cluster.Warnings, func(t cluster.Warning) bool { return t.ID == o.ID }):
 					continue // the peer runs, and the plugin already reports the cause: a different password
 				case err == nil:
 					x = health.PortClosed.Of("host "+o.Name, "%s accepts TCP, so UDP is blocked", at).Doing("open UDP %d on both hosts", at.Port())
@@ -107,7 +107,7 @@ func peerAddrs(h hoststatus.Host) (list []netip.Addr) {
 
 // unreachableGossipAddrs returns the gossip addresses of unreachable hosts, or nil if this host does not gossip.
 func (p Plugin) unreachableGossipAddrs() (list []netip.AddrPort) {
-	_, noUnderlay := cluster.MissingUnderlay(p.Cluster.Troubles)
+	_, noUnderlay := cluster.MissingUnderlay(p.Cluster.Warnings)
 	if p.Settings == nil || p.Settings["STORE"] != "" || !p.Cluster.Alone.IsZero() || noUnderlay {
 		return nil
 	}

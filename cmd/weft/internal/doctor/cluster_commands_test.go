@@ -22,7 +22,7 @@ func troubledPlugin(socket string, in remedy.Installation) Plugin {
 	p.Networks = []status.Network{{ID: "n1"}}
 	p.GossipPorts = map[netip.AddrPort]error{peer: syscall.ECONNREFUSED}
 	p.Cluster.Peers = []cluster.Peer{{ID: "2", Name: "host2", VTEP: peer.Addr(), Unreachable: time.Now()}}
-	p.Cluster.Troubles = []cluster.Trouble{cluster.DuplicateTrouble("1", time.Now(), nil)}
+	p.Cluster.Warnings = []cluster.Warning{cluster.DuplicateIDWarning("1", time.Now(), nil)}
 	p.Cluster.SpareKeys = 1
 	p.Cluster.Alone = time.Now()
 	return p

@@ -13,10 +13,10 @@ import (
 func (f Facts) containerAdvice(x health.Finding) string {
 	name := f.container(x.ID)
 	switch {
-	case x.Code == health.WayOutMissing:
+	case x.Code == health.EgressGatewayMissing:
 		return f.missingGatewayAdvice(x)
 	case name == "":
-	case x.Code == health.PortWithheld:
+	case x.Code == health.PortBlocked:
 		return strings.ReplaceAll(x.Do, " CONTAINER ", " "+name+" ")
 	case x.Code == health.SenderRefused && f.isEgressGateway(name):
 		return hoststatus.KeepAntispoofing

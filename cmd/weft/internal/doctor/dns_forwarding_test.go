@@ -55,7 +55,7 @@ func TestWithheldDNSIsReportedOnlyWhereDefaultRouteHelps(t *testing.T) {
 		"a default route":        {func(f *Facts) { f.Engine.Containers[0].Endpoints[0].Gateway4 = "10.1.0.1" }, false},
 		"another way out":        {connect("overlay"), false},
 		"only internal networks": {func(f *Facts) { f.Engine.Containers[0].Endpoints[0].Network = "db" }, false},
-		"the gateway itself":     {func(f *Facts) { f.Plugins[0].Endpoints = []status.Endpoint{{ID: "e1", WayOut: true}} }, false},
+		"the gateway itself":     {func(f *Facts) { f.Plugins[0].Endpoints = []status.Endpoint{{ID: "e1", EgressGateway: true}} }, false},
 	} {
 		f := sandboxFacts("25.0.5")
 		c.change(&f)

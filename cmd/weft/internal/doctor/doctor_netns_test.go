@@ -302,7 +302,7 @@ func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 		{health.NetworkUnknown, "network old: Docker has a network that weft does not know: dddd; weft network restore", func(h *host) {
 			h.engine.Networks = append(h.engine.Networks, engine.Network{ID: "dddd", Name: "old", Driver: "weft:latest", Scope: "local"})
 		}},
-		{health.NetworkForgotten, "; weft network forget aaaaaaaaaaaa", func(h *host) { h.engine.Networks = h.engine.Networks[1:] }},
+		{health.NetworkUnknownToEngine, "; weft network forget aaaaaaaaaaaa", func(h *host) { h.engine.Networks = h.engine.Networks[1:] }},
 		{health.EngineOld, "19.03.15", func(h *host) { h.engine.Version = "19.03.15" }},
 		{health.VersionDiffers, "command 1.0, plugin 0.9", func(h *host) { h.plugin.Version = "0.9" }},
 		{health.ClockFree, "timedatectl", func(h *host) { h.addPeer("1500"); h.free = true }},

@@ -206,7 +206,7 @@ func TestUnreachableHostIsPrintedOnce(t *testing.T) {
 		p := Plugin{Host: hoststatus.Empty(), GossipPorts: c.gossipResults}
 		p.Cluster.Peers = []cluster.Peer{{ID: "2", Name: "host2", VTEP: gossipAddr.Addr(), Unreachable: time.Now()}}
 		if c.trouble != "" {
-			p.Cluster.Troubles = []cluster.Trouble{{Peer: "192.0.2.2", ID: "2", Reason: c.trouble}}
+			p.Cluster.Warnings = []cluster.Warning{{Peer: "192.0.2.2", ID: "2", Reason: c.trouble}}
 		}
 		d := Document{Findings: Facts{Plugins: []Plugin{p}}.Findings()}
 		d.Findings = slices.DeleteFunc(d.Findings, func(f health.Finding) bool { return f.ID != "2" })

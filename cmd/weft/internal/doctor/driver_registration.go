@@ -13,7 +13,7 @@ import (
 func (f *Facts) ProbeDrivers(ctx context.Context) {
 	for _, p := range f.Plugins {
 		name, _ := DriverOf(p, f.Drivers)
-		if !p.RegistrationKept || name == "" {
+		if !p.RegistrationDeclined || name == "" {
 			continue
 		}
 		managed, err := f.Client.Manage(ctx, name)

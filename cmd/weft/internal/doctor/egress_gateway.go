@@ -15,7 +15,7 @@ import (
 // isEgressGateway reports whether the named container is the egress gateway of a network.
 func (f Facts) isEgressGateway(name string) bool {
 	return name != "" && slices.ContainsFunc(f.Plugins, func(p Plugin) bool {
-		return slices.ContainsFunc(p.Endpoints, func(e status.Endpoint) bool { return e.WayOut && f.container(e.ID) == name })
+		return slices.ContainsFunc(p.Endpoints, func(e status.Endpoint) bool { return e.EgressGateway && f.container(e.ID) == name })
 	})
 }
 
@@ -58,7 +58,7 @@ func checkEgressGateways(f Facts) (list []health.Finding) {
 
 // isBehindGateway reports whether an endpoint is up, and its traffic leaves through another container.
 func (f Facts) isBehindGateway(e status.Endpoint) bool {
-	return e.State == "up" && !e.WayOut && f.statusOf(engine.Network{ID: e.Network}).Options["egress"] != ""
+	return e.State == "up" && !e.EgressGateway && f.statusOf(engine.Network{ID: e.Network}).Options["egress"] != ""
 }
 
 // filters reports whether weft sees and limits all that a container sends through an endpoint. With egress=engine, the
@@ -77,7 +77,7 @@ func (f Facts) resolvesFromHost(c engine.Container, e engine.Endpoint) bool {
 
 // bypassFinding reports that a container is behind the gateway of its endpoint in, and can bypass it by out.
 func (f Facts) bypassFinding(c engine.Container, in, out engine.Endpoint, why, advice string) health.Finding {
-	finding := health.WayOutBypassed.Of("container "+c.Name, "besides %s, it is on network %s, %s", in.NetworkName, out.NetworkName, why).About(out.ID)
+	finding := health.EgressGatewayBypassed.Of("container "+c.Name, "besides %s, it is on network %s, %s", in.NetworkName, out.NetworkName, why).About(out.ID)
 	if f.gatewayUnknown(in.Network) {
 		return finding.Doing("first give network %s its egress gateway back, and run `weft doctor` again; "+
 			"if %s is that gateway, it needs both networks", in.NetworkName, c.Name)
@@ -127,5 +127,5 @@ func (f Facts) missingGatewayAdvice(x health.Finding) string {
 // seems to bypass the gateway may then be the gateway itself, under another name or without its group.
 func (f Facts) gatewayUnknown(networkID string) bool {
 	n := f.statusOf(engine.Network{ID: networkID})
-	return n.WayOutMissing && explain.StoppedGateway(f.Engine, n, f.Stopped) == ""
+	return n.EgressGatewayMissing && explain.StoppedGateway(f.Engine, n, f.Stopped) == ""
 }

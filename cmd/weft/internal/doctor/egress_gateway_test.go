@@ -22,7 +22,7 @@ func TestEgressGatewayBypassIsReported(t *testing.T) {
 		c := engine.Container{Name: name}
 		for _, n := range []string{"private", second} {
 			c.Endpoints = append(c.Endpoints, engine.Endpoint{ID: name + n, Network: n, NetworkName: n})
-			p.Endpoints = append(p.Endpoints, status.Endpoint{ID: name + n, Network: n, State: "up", WayOut: name+n == "vpnprivate"})
+			p.Endpoints = append(p.Endpoints, status.Endpoint{ID: name + n, Network: n, State: "up", EgressGateway: name+n == "vpnprivate"})
 		}
 		p.Endpoints[len(p.Endpoints)-1].Refused = map[string]uint64{"address": 3}
 		e.Containers = append(e.Containers, c)
@@ -34,7 +34,7 @@ func TestEgressGatewayBypassIsReported(t *testing.T) {
 			t.Errorf("%s: %s", x.ID, x)
 		}
 	}
-	if list := found[health.WayOutBypassed]; len(list) != 1 || list[0].ID != "weboutside" || len(found[health.SenderRefused]) != 3 {
+	if list := found[health.EgressGatewayBypassed]; len(list) != 1 || list[0].ID != "weboutside" || len(found[health.SenderRefused]) != 3 {
 		t.Errorf("found %v", found)
 	}
 }

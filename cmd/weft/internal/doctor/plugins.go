@@ -35,7 +35,7 @@ func checkPlugins(f Facts) (list []health.Finding) {
 				if x.Code == health.PluginFailed && p.DamagedFile() != "" {
 					x = adviseOnDamagedStore(x, p)
 				}
-				if name := f.containerAt(x.ID); name != "" && (x.Code == health.LeaseRefused || x.Code == health.LeaseTrouble) {
+				if name := f.containerAt(x.ID); name != "" && (x.Code == health.LeaseRefused || x.Code == health.LeaseFailing) {
 					x.Subject = "address " + x.ID + " of " + name
 				}
 				if name := f.networkNamesByID()[x.ID]; name != "" && x.Code == health.SenderUnchecked {

@@ -36,8 +36,8 @@ func (f Facts) staleEndpoints(c engine.Container) (stale []engine.Endpoint) {
 // wasOnRemovedNetwork reports whether a container's missing network was one of weft's. Docker no longer knows its
 // driver, but the plugin has saved the container's address.
 func (f Facts) wasOnRemovedNetwork(c engine.Container) bool {
-	isOwn := func(saved poolstatus.KeptName) bool { return saved.Name == c.Name }
-	hasSaved := func(p Plugin) bool { return slices.ContainsFunc(p.KeptNames, isOwn) }
+	isOwn := func(saved poolstatus.SavedBinding) bool { return saved.Name == c.Name }
+	hasSaved := func(p Plugin) bool { return slices.ContainsFunc(p.SavedBindings, isOwn) }
 	return len(f.staleEndpoints(c)) > 0 && slices.ContainsFunc(f.Plugins, hasSaved)
 }
 

@@ -57,7 +57,7 @@ func TestContainerOfMissingNetworkIsKnownByItsSavedAddress(t *testing.T) {
 	if f.dependsOnWeft(web) {
 		t.Error("the network may have been Docker's own")
 	}
-	f.Plugins[0].KeptNames = []poolstatus.KeptName{{Name: "web"}}
+	f.Plugins[0].SavedBindings = []poolstatus.SavedBinding{{Name: "web"}}
 	if !f.dependsOnWeft(web) {
 		t.Error("doctor does not look at the container")
 	}

@@ -186,7 +186,7 @@ func dhcpLeases(enc *encoder, list []poolstatus.Pool, all leases.Counts) {
 			switch {
 			case !l.Expires.After(now):
 				states["expired"]++
-			case l.Trouble != "":
+			case l.LastError != "":
 				states["trouble"]++
 			default:
 				states["valid"]++

@@ -75,7 +75,7 @@ func example() hoststatus.Host {
 	h.Pools = []poolstatus.Pool{
 		{Pool: "10.0.0.0/24", Space: "weft-local", Size: "254", Used: 4, Names: []poolstatus.Name{{Name: "a\"}\\\n\xff 1", Address: web.Addr(), Held: true}}},
 		{Pool: "10.1.0.0/24", Space: "blue", Size: "254", Used: 4, UsedByAll: 54, DHCP: &leases.Status{Leases: []leases.LeaseStatus{
-			{Expires: time.Now().Add(time.Hour)}, {Expires: time.Now().Add(time.Hour), Trouble: "silence"},
+			{Expires: time.Now().Add(time.Hour)}, {Expires: time.Now().Add(time.Hour), LastError: "silence"},
 			{Expires: time.Now().Add(-time.Hour)}, {Expires: time.Now().Add(time.Hour)},
 		}}},
 	}

@@ -65,7 +65,7 @@ func (e *Endpoint) addPorts(weft []status.Port, docker []listing.Port) {
 // egressLabel says how traffic leaves a network.
 func egressLabel(n status.Network, endpoints []status.Endpoint) string {
 	switch {
-	case n.WayOutMissing:
+	case n.EgressGatewayMissing:
 		return "no way out: gateway is down"
 	case n.Options["egress"] != "":
 		return "out through " + egressGateway(n, endpoints)
@@ -82,7 +82,7 @@ func egressLabel(n status.Network, endpoints []status.Endpoint) string {
 // egressGateway returns the name of the container that is a network's egress gateway, or else the option's value.
 func egressGateway(n status.Network, endpoints []status.Endpoint) string {
 	for _, e := range endpoints {
-		if e.Network == n.ID && e.WayOut && e.Container != "" {
+		if e.Network == n.ID && e.EgressGateway && e.Container != "" {
 			return e.Container
 		}
 	}

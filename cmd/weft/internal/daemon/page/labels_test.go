@@ -72,9 +72,9 @@ func TestEgressLabelNamesTheNextHop(t *testing.T) {
 		"out through group:exit":      {Options: group},
 		"out only where allowed":      {Options: map[string]string{"egress_allow": "example.org"}},
 		"no way out":                  {Egress: "none"},
-		"no way out: gateway is down": {Options: group, WayOutMissing: true},
+		"no way out: gateway is down": {Options: group, EgressGatewayMissing: true},
 	} {
-		if got := egressLabel(n, []status.Endpoint{{Network: "n", Container: "vpn", WayOut: true}}); got != want {
+		if got := egressLabel(n, []status.Endpoint{{Network: "n", Container: "vpn", EgressGateway: true}}); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -29,7 +29,7 @@ const (
 	InternalNetwork   health.Code = "internal-network"
 	Policy            health.Code = "policy"
 	EgressRefused     health.Code = "egress-refused"
-	NoWayOut          health.Code = "no-way-out"
+	NoEgressGateway   health.Code = "no-way-out"
 	NotForwarded      health.Code = "not-forwarded"
 	StaleFlow         health.Code = "stale-flow"
 	NotAnnounced      health.Code = "not-announced"

@@ -28,7 +28,7 @@ func (f *Facts) gatewayOption() (from engine.Endpoint, option string) {
 func (f *Facts) hasGateway() bool {
 	return slices.ContainsFunc(f.From.Endpoints, func(e engine.Endpoint) bool {
 		n, _ := f.network(e.Network)
-		return n.Options["egress"] != "" && !slices.ContainsFunc(f.Endpoints, func(x status.Endpoint) bool { return x.ID == e.ID && x.WayOut })
+		return n.Options["egress"] != "" && !slices.ContainsFunc(f.Endpoints, func(x status.Endpoint) bool { return x.ID == e.ID && x.EgressGateway })
 	})
 }
 
@@ -64,7 +64,7 @@ func (w *pathCheck) closedByGateway(code health.Code) (c cause, ok bool) {
 // openGateway finds the sender's egress gateway container, and opens and reads its namespace.
 func (c *collector) openGateway(ctx context.Context, e *engine.Engine) error {
 	from, option := c.gatewayOption()
-	i := slices.IndexFunc(c.Endpoints, func(x status.Endpoint) bool { return x.WayOut && x.Network == from.Network && x.State == "up" })
+	i := slices.IndexFunc(c.Endpoints, func(x status.Endpoint) bool { return x.EgressGateway && x.Network == from.Network && x.State == "up" })
 	if option == "" {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (c *collector) openGateway(ctx context.Context, e *engine.Engine) error {
 		return err
 	}
 	side.View, err = c.gateway.View(ctx, netip.Addr{}, c.To.Addr)
-	c.WayOut = side
+	c.EgressGateway = side
 	return err
 }
 
@@ -91,12 +91,12 @@ func (w *pathCheck) checkGateway() {
 	if option == "" {
 		return
 	}
-	name := w.WayOut.Name
+	name := w.EgressGateway.Name
 	if name == "" {
 		n, _ := w.network(from.Network)
-		w.block("host", cause{NoWayOut, from.NetworkName,
+		w.block("host", cause{NoEgressGateway, from.NetworkName,
 			fmt.Sprintf("network %s has egress=%s, and no such container runs on it, so outbound traffic is blocked", from.NetworkName, option),
-			cmp.Or(w.gatewayAdvice, n.WayOutRemedy())})
+			cmp.Or(w.gatewayAdvice, n.EgressGatewayRemedy())})
 		return
 	}
 	w.pass("host", "network %s leaves through container %s (egress=%s)", from.NetworkName, name, option)
@@ -108,7 +108,7 @@ func (w *pathCheck) checkGateway() {
 	dropped := slices.IndexFunc(w.Seen[AtGateway], func(s nettrace.Seen) bool { return s.Dropped })
 	switch {
 	case w.Outcome == nettrace.Answered:
-	case !w.WayOut.View.Forwards:
+	case !w.EgressGateway.View.Forwards:
 		setting := "net.ipv4.ip_forward"
 		if w.To.Addr.Is6() {
 			setting = "net.ipv6.conf.all.forwarding"

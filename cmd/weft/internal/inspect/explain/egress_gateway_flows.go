@@ -36,11 +36,11 @@ func (w *pathCheck) checkGatewayFlows() {
 	if !ok || !slices.ContainsFunc(w.GatewayFlows, stale) {
 		return
 	}
-	name := w.WayOut.Name
+	name := w.EgressGateway.Name
 	why := fmt.Sprintf("a running flow began before the egress gateway %s had its NAT rule, so only new flows are masqueraded", name)
 	do := w.zoneRemedy()
 	if probe.Zone != 0 {
-		do = w.WayOut.restartAdvice() + "; it must set its conntrack zone after its MASQUERADE rule (docs/egress.md)"
+		do = w.EgressGateway.restartAdvice() + "; it must set its conntrack zone after its MASQUERADE rule (docs/egress.md)"
 	}
 	w.block(name, cause{StaleFlow, name, why, do})
 }
@@ -51,7 +51,7 @@ func (f *Facts) noteMissingZone(a *Answer) {
 	if !ok || probe.Zone != 0 || !a.Reachable || a.Differs != "" {
 		return
 	}
-	a.Differs = fmt.Sprintf("%s sets no conntrack zone: unless it flushes conntrack, running UDP flows can hang when it restarts", f.WayOut.Name)
+	a.Differs = fmt.Sprintf("%s sets no conntrack zone: unless it flushes conntrack, running UDP flows can hang when it restarts", f.EgressGateway.Name)
 	a.Do = f.zoneRemedy()
 }
 
@@ -60,7 +60,7 @@ func (f *Facts) zoneRemedy() string {
 	if f.To.Addr.Is6() {
 		program = "ip6tables"
 	}
-	rule := fmt.Sprintf("docker exec %s %s -t raw -A", f.WayOut.Name, program)
+	rule := fmt.Sprintf("docker exec %s %s -t raw -A", f.EgressGateway.Name, program)
 	return fmt.Sprintf("let %s add these rules at each start, after its MASQUERADE rule (wg-quick: as the last PostUp); for now: "+
-		"%s OUTPUT -j CT --zone 1 && %[2]s PREROUTING -j CT --zone 1", f.WayOut.Name, rule)
+		"%s OUTPUT -j CT --zone 1 && %[2]s PREROUTING -j CT --zone 1", f.EgressGateway.Name, rule)
 }

@@ -26,7 +26,7 @@ func TestNoHostDNSLookupBehindEgressGateway(t *testing.T) {
 	if !errors.As(err, new(QuestionError)) || !strings.Contains(err.Error(), "give an address") {
 		t.Errorf("%T %[1]v", err)
 	}
-	h.Endpoints = []status.Endpoint{{ID: "a", Network: "n1", WayOut: true}}
+	h.Endpoints = []status.Endpoint{{ID: "a", Network: "n1", EgressGateway: true}}
 	_, err = Collect(ctx, Sources{Engine: e, Hosts: []hoststatus.Host{h}}, Question{From: "a", To: "a.test", Port: 80})
 	if err == nil || !strings.Contains(err.Error(), "this host finds no address") {
 		t.Errorf("the gateway itself is not behind one, but: %v", err)
@@ -46,7 +46,7 @@ func TestEgressGatewayFaultsGetTheirRemedy(t *testing.T) {
 		"create a network with --internal": func(f *Facts) {
 			f.To.Kind, f.To.State, f.From.View.Route.Error = Container, "running", "unreachable"
 		},
-		"or connect it with --driver-opt group=vpn": func(f *Facts) { f.WayOut = Side{} },
+		"or connect it with --driver-opt group=vpn": func(f *Facts) { f.EgressGateway = Side{} },
 		"check that the tunnel is up":               func(f *Facts) { throughVPN(f, "arrived", "forwarding") },
 	} {
 		f := facts()

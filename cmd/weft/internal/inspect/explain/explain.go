@@ -85,8 +85,8 @@ func Explain(f Facts) Answer {
 		a.Why, a.Do = ", but only by its address: "+w.stop.why, w.stop.do
 	case w.stop != nil:
 		a.Differs = "a probe was answered, although " + w.stop.why
-	case f.WayOut.Name != "":
-		a.Why = ", through container " + f.WayOut.Name
+	case f.EgressGateway.Name != "":
+		a.Why = ", through container " + f.EgressGateway.Name
 	}
 	if by, list := f.egressAllowlist(); by != "" && !f.listed(list) && a.Reachable && f.Port != 0 && a.Differs == "" {
 		a.Differs = fmt.Sprintf("egress_allow of network %s decides later, by the name that a program sends: weft status refused", by)

@@ -25,7 +25,7 @@ var (
 func throughVPN(f *Facts, hooks ...string) {
 	f.Networks[0].Options = map[string]string{"egress": "group:vpn"}
 	f.To, f.Outcome = Side{Kind: Address, Name: far.String(), Addr: far}, nettrace.Silent
-	f.WayOut, f.Seen = Side{Name: "vpn", View: nettrace.View{Forwards: true}}, map[Where][]nettrace.Seen{}
+	f.EgressGateway, f.Seen = Side{Name: "vpn", View: nettrace.View{Forwards: true}}, map[Where][]nettrace.Seen{}
 	for _, h := range hooks {
 		f.Seen[AtGateway] = append(f.Seen[AtGateway], nettrace.Seen{Family: "inet", Hook: h})
 	}
@@ -155,12 +155,12 @@ func TestExplainDerivesVerdictFromFacts(t *testing.T) {
 				{Family: "ip", Table: "filter", Chain: "DOCKER-ISOLATION-STAGE-2", Rule: 1, Dropped: true},
 			}}
 		}, "filtered Docker", "dropped by Docker, not by weft: rule 1 of chain DOCKER-ISOLATION-STAGE-2"},
-		"no egress gateway": {func(f *Facts) { throughVPN(f); f.WayOut = Side{} }, "no-way-out blue", "egress=group:vpn"},
+		"no egress gateway": {func(f *Facts) { throughVPN(f); f.EgressGateway = Side{} }, "no-way-out blue", "egress=group:vpn"},
 		"past the gateway": {func(f *Facts) {
 			f.To, f.Outcome = Side{Kind: Address, Name: far.String(), Addr: far}, nettrace.Silent
 			f.Endpoints = []status.Endpoint{{ID: f.From.Endpoints[0].ID, PrivateOnly: true}}
 		}, "no-way-out blue", "reaches no public address through network blue"},
-		"the gateway is no router":        {func(f *Facts) { throughVPN(f); f.WayOut.View.Forwards = false }, "not-forwarded vpn", "net.ipv4.ip_forward is 0"},
+		"the gateway is no router":        {func(f *Facts) { throughVPN(f); f.EgressGateway.View.Forwards = false }, "not-forwarded vpn", "net.ipv4.ip_forward is 0"},
 		"the gateway has no route":        {func(f *Facts) { throughVPN(f, "arrived") }, "not-forwarded vpn", "no route to 192.0.2.9"},
 		"the gateway has iptables-legacy": {func(f *Facts) { throughVPN(f, "arrived", "forwarding") }, "not-forwarded vpn", "iptables-legacy"},
 		"the tunnel is dead": {func(f *Facts) { throughVPN(f, "arrived", "forwarding", "forwarded") },

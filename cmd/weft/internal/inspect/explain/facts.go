@@ -12,10 +12,10 @@ import (
 
 // Facts is everything that a verdict is derived from.
 type Facts struct {
-	From, To Side
-	WayOut   Side   // the egress gateway container, if the packet must leave through one
-	Port     uint16 // the destination port, or 0 for a ping
-	UDP      bool   // whether Port is a UDP port
+	From, To      Side
+	EgressGateway Side   // the egress gateway container, if the packet must leave through one
+	Port          uint16 // the destination port, or 0 for a ping
+	UDP           bool   // whether Port is a UDP port
 	// behindPort is set if the receiver is the container behind a published port of this host.
 	behindPort bool
 	lookedUp   bool // whether the receiver's address comes from a lookup in the sender

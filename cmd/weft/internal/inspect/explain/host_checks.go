@@ -145,7 +145,7 @@ func (f *Facts) remote() (at netip.Addr, peer cluster.Peer, ok bool) {
 				continue
 			}
 			for _, p := range f.Peers {
-				if p.VTEP == t.Tunnel || p.Cipher != nil && p.Cipher.Key.Addr() == t.Tunnel || p.IPsec != nil && p.IPsec.Key.Addr() == t.Tunnel {
+				if p.VTEP == t.Tunnel || p.WireGuard != nil && p.WireGuard.Key.Addr() == t.Tunnel || p.IPsec != nil && p.IPsec.Key.Addr() == t.Tunnel {
 					return t.Tunnel, p, true
 				}
 			}

@@ -20,7 +20,7 @@ func MissingGatewayAdvice(e *engine.Engine, n status.Network, stopped map[string
 	}
 	name, byName := strings.CutPrefix(n.Options["egress"], "container:")
 	if !byName {
-		return n.WayOutRemedy()
+		return n.EgressGatewayRemedy()
 	}
 	at := slices.IndexFunc(e.Containers, func(c engine.Container) bool { return c.Name == name })
 	switch {
@@ -29,7 +29,7 @@ func MissingGatewayAdvice(e *engine.Engine, n status.Network, stopped map[string
 	case e.Containers[at].State.Status == "running" && isOn(e.Containers[at], n.ID):
 		return "weft recognizes the gateway only by the name that it has at its start; " + remedy.Restart(name).Text("type: ")
 	}
-	return n.WayOutRemedy()
+	return n.EgressGatewayRemedy()
 }
 
 // StoppedGateway returns the name of a stopped container that is a network's egress gateway when it runs, or "".
@@ -52,7 +52,7 @@ func StoppedGateway(e *engine.Engine, n status.Network, stopped map[string]engin
 // its place.
 func unknownGatewayAdvice(e *engine.Engine, n status.Network, name string) string {
 	successor, question := "CONTAINER", "Does the gateway have another name now?"
-	if candidates := withSecondWayOut(e, n.ID); len(candidates) == 1 {
+	if candidates := withSecondEgress(e, n.ID); len(candidates) == 1 {
 		successor, question = candidates[0], "Is "+candidates[0]+" the gateway now?"
 	}
 	return fmt.Sprintf("no container has the name %s; create it again, unless it was renamed. %s "+
@@ -60,9 +60,9 @@ func unknownGatewayAdvice(e *engine.Engine, n status.Network, name string) strin
 		name, question, netchange.AdviceFor(e, n, netchange.Option("egress", "container:"+successor)))
 }
 
-// withSecondWayOut returns the names of a network's containers that have another network which is not internal, as an
+// withSecondEgress returns the names of a network's containers that have another network which is not internal, as an
 // egress gateway does.
-func withSecondWayOut(e *engine.Engine, networkID string) (names []string) {
+func withSecondEgress(e *engine.Engine, networkID string) (names []string) {
 	for _, c := range e.Containers {
 		isUplink := func(n engine.Network) bool { return n.ID != networkID && !n.Internal && isOn(c, n.ID) }
 		if isOn(c, networkID) && slices.ContainsFunc(e.Networks, isUplink) {

@@ -24,7 +24,7 @@ func (w *pathCheck) checkPrivateOnly() {
 	isPrivate := slices.ContainsFunc(datapath.PrivateNets, func(p netip.Prefix) bool { return p.Contains(w.To.Addr) })
 	closed := func(what, do string) {
 		why := fmt.Sprintf("%s is behind an egress gateway, so it reaches no %s through network %s", w.From.Name, what, from.NetworkName)
-		w.block("host", cause{NoWayOut, from.NetworkName, why, "that is by design; " + do})
+		w.block("host", cause{NoEgressGateway, from.NetworkName, why, "that is by design; " + do})
 	}
 	switch {
 	case w.Port == stubresolver.Port:

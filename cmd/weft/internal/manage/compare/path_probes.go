@@ -86,8 +86,8 @@ func closesOnPurpose(old, now Network) bool {
 		decides := o.Restricts || o.ClosesPorts || o.Update == optionspec.ByPolicySet || slices.Contains([]string{"dns", "names", "routes"}, o.Name)
 		return decides && o.Name != "egress" && old.Options[o.Name] != now.Options[o.Name]
 	}
-	otherWayOut := now.Egress() != old.Egress() && now.Egress() != "engine" && now.Egress() != "driver"
-	return len(settingChanges(now.Name, old, now)) > 0 || otherWayOut || slices.ContainsFunc(optionspec.NetworkOptions, restrictsAnew)
+	otherEgress := now.Egress() != old.Egress() && now.Egress() != "engine" && now.Egress() != "driver"
+	return len(settingChanges(now.Name, old, now)) > 0 || otherEgress || slices.ContainsFunc(optionspec.NetworkOptions, restrictsAnew)
 }
 
 func addressOn(c engine.Container, network string, ipv6 bool) netip.Addr {

@@ -63,7 +63,7 @@ func (in Installation) create(ctx context.Context, first []steps.Step) error {
 		return err
 	}
 	in.Settings.Values = values
-	planned, err := in.plan(engine.Managed{Name: in.Name})
+	planned, err := in.afterUpgrade(engine.Managed{Name: in.Name})
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (in Installation) replacePlugin(ctx context.Context, plugin *engine.Managed
 	if _, err := in.Host.Check(plugin, nil); err != nil {
 		return nil, fmt.Errorf("first correct the installed plugin with %s: %w", steps.Line(filepath.Join(in.Bundle, "weft"), "set"), err)
 	}
-	planned, err := in.plan(*plugin)
+	planned, err := in.afterUpgrade(*plugin)
 	if err != nil {
 		return nil, err
 	}
@@ -150,8 +150,8 @@ func withoutRepeats(warn func(string)) func(string) {
 	}
 }
 
-// plan returns a plugin as it will be with the bundle's version, and checks the settings against that.
-func (in Installation) plan(plugin engine.Managed) (*engine.Managed, error) {
+// afterUpgrade returns a plugin as it will be with the bundle's version, and checks the settings against that.
+func (in Installation) afterUpgrade(plugin engine.Managed) (*engine.Managed, error) {
 	config, err := in.bundleConfig()
 	if err != nil {
 		return nil, err

@@ -44,14 +44,14 @@ func Await(ctx context.Context, socket string, token overlay.JoinConfig, timeout
 		if !supervise.Sleep(ctx, pollInterval) {
 			return Result{}, errors.New("interrupted")
 		}
-		if !expired && !refusedByAll(token, status.Cluster.Troubles) {
+		if !expired && !refusedByAll(token, status.Cluster.Warnings) {
 			continue
 		}
 		if err != nil {
 			return Result{}, err
 		}
 		peer := token.Peers[0]
-		return Result{}, fmt.Errorf("not joined: %s", cause(peer, status.Cluster.Troubles, dial(ctx, peer)))
+		return Result{}, fmt.Errorf("not joined: %s", cause(peer, status.Cluster.Warnings, dial(ctx, peer)))
 	}
 }
 
@@ -78,7 +78,7 @@ func resultOf(status overlay.Status) Result {
 }
 
 // refusedByAll reports whether each of the token's hosts has another password, so that waiting is pointless.
-func refusedByAll(token overlay.JoinConfig, troubles []cluster.Trouble) bool {
+func refusedByAll(token overlay.JoinConfig, troubles []cluster.Warning) bool {
 	for _, peer := range token.Peers {
 		if !refusedBy(peer, troubles) {
 			return false
@@ -87,18 +87,18 @@ func refusedByAll(token overlay.JoinConfig, troubles []cluster.Trouble) bool {
 	return true
 }
 
-func refusedBy(peer string, troubles []cluster.Trouble) bool {
-	return slices.ContainsFunc(troubles, func(t cluster.Trouble) bool { return t.Peer == peer && gossip.IsWrongPassword(t) })
+func refusedBy(peer string, troubles []cluster.Warning) bool {
+	return slices.ContainsFunc(troubles, func(t cluster.Warning) bool { return t.Peer == peer && gossip.IsWrongPassword(t) })
 }
 
 // cause says why a peer does not answer, from the plugin's warnings and the result of a TCP connection.
-func cause(peer string, troubles []cluster.Trouble, dialErr error) string {
+func cause(peer string, troubles []cluster.Warning, dialErr error) string {
 	if t, missing := cluster.MissingUnderlay(troubles); missing {
 		return strings.TrimSuffix(t.Reason+"; "+t.Remedy, "; ")
 	}
 	host, _ := splitPeer(peer)
 	open := "on both hosts open " + PortsOf(peer).String()
-	other := slices.IndexFunc(troubles, func(t cluster.Trouble) bool { return t.Peer != peer })
+	other := slices.IndexFunc(troubles, func(t cluster.Warning) bool { return t.Peer != peer })
 	switch {
 	case refusedBy(peer, troubles):
 		return fmt.Sprintf("%s refuses the token, which is wrong or outdated; copy it again from `weft cluster token` there", host)

@@ -38,8 +38,8 @@ func TestCauseAdvisesVPNBeforeAnotherUnderlay(t *testing.T) {
 	if !strings.Contains(vpn, "start the VPN") || !strings.Contains(underlay, "encryption") {
 		t.Errorf("without a route: %s", got)
 	}
-	stopped := cluster.Trouble{Peer: "this host", Reason: "no tailscale0", Remedy: "start the VPN", NoUnderlay: true}
-	if got := cause("100.64.0.2:7947", []cluster.Trouble{stopped}, os.ErrDeadlineExceeded); got != "no tailscale0; start the VPN" {
+	stopped := cluster.Warning{Peer: "this host", Reason: "no tailscale0", Remedy: "start the VPN", NoUnderlay: true}
+	if got := cause("100.64.0.2:7947", []cluster.Warning{stopped}, os.ErrDeadlineExceeded); got != "no tailscale0; start the VPN" {
 		t.Errorf("without the underlay: %s", got)
 	}
 }

@@ -160,7 +160,7 @@ func (p *Plan) noteLostState(ctx context.Context) {
 		if n.PolicyByCommand {
 			p.notef("%s%s loses the policy of weft policy set", compare.Opens, p.name())
 		}
-		for _, container := range slices.Sorted(maps.Keys(n.Remembered)) {
+		for _, container := range slices.Sorted(maps.Keys(n.SavedPorts)) {
 			p.notef("%s%s loses its ports of weft publish", compare.Closes, container)
 		}
 	}

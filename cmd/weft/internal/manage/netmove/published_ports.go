@@ -95,7 +95,7 @@ func (p *Plan) closedPorts(ctx context.Context) (lines []string) {
 		if e.Network != id {
 			continue
 		}
-		for _, w := range e.WithheldPorts {
+		for _, w := range e.BlockedPorts {
 			lines = append(lines, fmt.Sprintf("Warning: %s stays closed, because %s; to open it, repeat its weft publish", w.Port, w.Reason))
 		}
 	}

@@ -83,7 +83,7 @@ func (n network) hostHasGateway() bool {
 
 // noteEffects tells what follows from the changes for the containers.
 func (p *Plan) noteEffects(n status.Network) {
-	if egress := p.move.To.compared().Egress(); len(n.Remembered) > 0 && (egress == "engine" || egress == "none") {
+	if egress := p.move.To.compared().Egress(); len(n.SavedPorts) > 0 && (egress == "engine" || egress == "none") {
 		p.notef("Changes: with egress=%s, the network opens no ports of weft publish", egress)
 	}
 	servesNames, _ := input.Bool(p.move.Changes.Options["dns"])

@@ -47,7 +47,7 @@ func (p *Plan) composeError(x *handover.Export, n status.Network) error {
 	for _, command := range p.restoreCommands() {
 		lines = append(lines, "# Afterwards, repeat: "+command)
 	}
-	if len(n.Remembered) > 0 || len(x.UnsavedPorts) > 0 {
+	if len(n.SavedPorts) > 0 || len(x.UnsavedPorts) > 0 {
 		lines = append(lines, "# Afterwards, repeat `weft publish` for the ports that `weft ps` no longer shows.")
 	}
 	for _, note := range p.notes {

@@ -174,7 +174,7 @@ func TestClosingPortsAreNamed(t *testing.T) {
 	}}}
 	wantTexts(t, transcript(t.Context(), t, o, "", webJSON), "weft publish web 127.0.0.1:8080:80/tcp '[::]:90-91:80-81/udp'")
 	for i := range o.Networks {
-		o.Networks[i].Remembered = map[string][]string{"web": {"127.0.0.1:8080:80/tcp"}}
+		o.Networks[i].SavedPorts = map[string][]string{"web": {"127.0.0.1:8080:80/tcp"}}
 	}
 	if got := transcript(t.Context(), t, o, "", webJSON); strings.Contains(got, "weft publish") {
 		t.Errorf("a note on saved ports: %s", got)

@@ -46,7 +46,7 @@ func (p *Plan) noteClosingPorts(j *job) {
 // closingPorts returns a container's ports of `weft publish` that the plugin has not saved.
 func (p *Plan) closingPorts(c engine.Container) (ports []string) {
 	for _, e := range c.Endpoints {
-		hasSavedPorts := func(n status.Network) bool { return n.ID == e.Network && len(n.Remembered[c.Name]) > 0 }
+		hasSavedPorts := func(n status.Network) bool { return n.ID == e.Network && len(n.SavedPorts[c.Name]) > 0 }
 		at := slices.IndexFunc(p.options.Endpoints, func(own status.Endpoint) bool { return own.ID == e.ID })
 		if at < 0 || slices.ContainsFunc(p.options.Networks, hasSavedPorts) {
 			continue

@@ -35,7 +35,7 @@ func (h Host) declinedToRegister(ctx context.Context, plugin *engine.Managed) bo
 	if h.Runner.DryRun {
 		return !lacksProof(plugin)
 	}
-	var status struct{ RegistrationKept bool }
+	var status struct{ RegistrationDeclined bool }
 	err := admin.Get(ctx, AdminSocket(plugin), admin.PathStatus, &status)
-	return err == nil && status.RegistrationKept
+	return err == nil && status.RegistrationDeclined
 }

@@ -5,7 +5,7 @@ import "github.com/weftnet/weft/internal/cluster"
 // These findings are about clusters, swarms and address servers.
 const (
 	RoutedPolicy       Code = "routed-policy"
-	ServerTrouble      Code = "server-trouble"
+	ServerFailing      Code = "server-trouble"
 	AddressOrphan      Code = "address-orphan"
 	HostUnreachable    Code = "host-unreachable"
 	HostRefused        Code = "host-refused"
@@ -56,7 +56,7 @@ var clusterKinds = map[Code]Kind{
 		Follows: "the policy treats containers of other hosts as outside addresses",
 		Do:      "name addresses or subnets in the rules, or " + connectHosts,
 	},
-	ServerTrouble: {
+	ServerFailing: {
 		Severity: Warning, Title: "an address server fails or refuses",
 		Follows: "new containers get spare addresses or none, their ports may lack labels, and removed networks keep their addresses",
 		Do:      "check that the server runs, and read its log",

@@ -4,43 +4,43 @@ import "github.com/weftnet/weft/internal/remedy"
 
 // These findings are about containers, and the options of their networks.
 const (
-	PortLost            Code = "port-lost"
-	PortWithheld        Code = "port-withheld"
-	PortWaiting         Code = "port-waiting"
-	EndpointLost        Code = "endpoint-lost"
-	SenderUnchecked     Code = "sender-unchecked"
-	SenderRefused       Code = "sender-refused"
-	MisreadOption       Code = "misread-option"
-	IPAMOptionsIgnored  Code = "ipam-options-ignored"
-	DenyUnmatched       Code = "deny-unmatched"
-	WayOutMissing       Code = "way-out-missing"
-	GroupMissing        Code = "group-missing"
-	PolicyLost          Code = "policy-lost"
-	PolicyTemporary     Code = "policy-temporary"
-	WayOutBypassed      Code = "way-out-bypassed"
-	DNSStillOpen        Code = "dns-still-open"
-	DefaultRouteMissing Code = "default-route-missing"
-	DNSWithheld         Code = "dns-withheld"
-	DNSRouteUnneeded    Code = "dns-route-unneeded"
-	PoolFull            Code = "pool-full"
-	EngineEgress        Code = "engine-egress"
-	PolicyBypassed      Code = "policy-bypassed"
-	AddressStranded     Code = "address-stranded"
-	LoopbackPortClosed  Code = "loopback-port-closed"
-	LoopbackPortOpen    Code = "loopback-port-open"
-	ContainerCutOff     Code = "container-cut-off"
-	ResolverMissing     Code = "resolver-missing"
-	HostResolverMissing Code = "host-resolver-missing"
-	ContainerDetached   Code = "container-detached"
-	ProjectFellBack     Code = "project-fell-back"
-	ProjectNamesLost    Code = "project-names-lost"
-	MoveUnfinished      Code = "move-unfinished"
-	PortsUnknown        Code = "ports-unknown"
-	AddressUnpinned     Code = "address-unpinned"
-	AddressDisplaced    Code = "address-displaced"
-	ContainerRenamed    Code = "container-renamed"
-	StartFailed         Code = "start-failed"
-	ARPUnannounced      Code = "arp-unannounced"
+	PortLost              Code = "port-lost"
+	PortBlocked           Code = "port-withheld"
+	PortWaiting           Code = "port-waiting"
+	EndpointLost          Code = "endpoint-lost"
+	SenderUnchecked       Code = "sender-unchecked"
+	SenderRefused         Code = "sender-refused"
+	MisreadOption         Code = "misread-option"
+	IPAMOptionsIgnored    Code = "ipam-options-ignored"
+	DenyUnmatched         Code = "deny-unmatched"
+	EgressGatewayMissing  Code = "way-out-missing"
+	GroupMissing          Code = "group-missing"
+	PolicyLost            Code = "policy-lost"
+	PolicyTemporary       Code = "policy-temporary"
+	EgressGatewayBypassed Code = "way-out-bypassed"
+	DNSStillOpen          Code = "dns-still-open"
+	DefaultRouteMissing   Code = "default-route-missing"
+	DNSWithheld           Code = "dns-withheld"
+	DNSRouteUnneeded      Code = "dns-route-unneeded"
+	PoolFull              Code = "pool-full"
+	EngineEgress          Code = "engine-egress"
+	PolicyBypassed        Code = "policy-bypassed"
+	AddressStranded       Code = "address-stranded"
+	LoopbackPortClosed    Code = "loopback-port-closed"
+	LoopbackPortOpen      Code = "loopback-port-open"
+	ContainerCutOff       Code = "container-cut-off"
+	ResolverMissing       Code = "resolver-missing"
+	HostResolverMissing   Code = "host-resolver-missing"
+	ContainerDetached     Code = "container-detached"
+	ProjectFellBack       Code = "project-fell-back"
+	ProjectNamesLost      Code = "project-names-lost"
+	MoveUnfinished        Code = "move-unfinished"
+	PortsUnknown          Code = "ports-unknown"
+	AddressUnpinned       Code = "address-unpinned"
+	AddressDisplaced      Code = "address-displaced"
+	ContainerRenamed      Code = "container-renamed"
+	StartFailed           Code = "start-failed"
+	ARPUnannounced        Code = "arp-unannounced"
 )
 
 var containerKinds = map[Code]Kind{
@@ -49,7 +49,7 @@ var containerKinds = map[Code]Kind{
 		Follows: "nobody reaches them until the container restarts",
 		Do:      "to open them to every client that its remaining networks admit: docker restart CONTAINER",
 	},
-	PortWithheld: {
+	PortBlocked: {
 		Severity: Warning, Title: "a port of `weft publish` stays closed",
 		Follows: "nobody reaches it on this network, where it might admit clients that you did not choose",
 		Do:      "to forget it: weft unpublish CONTAINER PORT; to open it to every client that this network admits: weft publish CONTAINER PORT",
@@ -91,7 +91,7 @@ var containerKinds = map[Code]Kind{
 		Follows: "the rule denies nothing for that group",
 		Do:      "for everybody write any, for public addresses internet, for a machine its address; or give containers the endpoint option group=",
 	},
-	WayOutMissing: {
+	EgressGatewayMissing: {
 		Severity: Warning, Title: "a network's egress gateway is missing", Cuts: true,
 		Follows: "through this network, its containers reach only each other; published ports and other networks still work",
 		Do:      "start that container",
@@ -112,8 +112,8 @@ var containerKinds = map[Code]Kind{
 		Follows: "when the network is removed and created again, the policy returns only if it opens nothing and weft recognizes the network",
 		Do:      "write the policy into the network's options",
 	},
-	WayOutBypassed: {
-		Severity: Error, Title: "a container can bypass its egress gateway", From: []Code{WayOutMissing},
+	EgressGatewayBypassed: {
+		Severity: Error, Title: "a container can bypass its egress gateway", From: []Code{EgressGatewayMissing},
 		Follows: "its packets or its DNS queries may leave past the tunnel",
 		Do:      "disconnect it from the other network, or make that a bridge network of weft's, and give the container --dns",
 	},

@@ -14,7 +14,7 @@ const (
 	DHCPOverlap        Code = "dhcp-overlap"
 	DHCPFallback       Code = "dhcp-fallback"
 	IPv6LeaseMissing   Code = "lease-missing"
-	LeaseTrouble       Code = "lease-trouble"
+	LeaseFailing       Code = "lease-trouble"
 	SubnetElsewhere    Code = "subnet-elsewhere"
 	ParentWireless     Code = "parent-wireless"
 	ParentFiltered     Code = "parent-filtered"
@@ -90,7 +90,7 @@ var lanKinds = map[Code]Kind{
 		Follows: "the LAN reaches it only by IPv4, and at addresses from the router's advertisements",
 		Do:      "restart the container when the DHCPv6 server is back",
 	},
-	LeaseTrouble: {
+	LeaseFailing: {
 		Severity: Warning, Title: "a DHCP server did not renew a lease",
 		Follows: "another device may get the container's address when the lease ends",
 		Do:      "check that the DHCP server is running and still knows the container",

@@ -4,36 +4,36 @@ import "github.com/weftnet/weft/internal/remedy"
 
 // These findings are about the plugin, its files, Docker and the kernel.
 const (
-	PluginFailed       Code = "plugin-failed"
-	TaskEnded          Code = "task-ended"
-	MetricsUnserved    Code = "metrics-unserved"
-	SettingWrong       Code = "setting-wrong"
-	NamesUnserved      Code = "names-unserved"
-	ResolversOutdated  Code = "resolvers-outdated"
-	StateFileMissing   Code = "state-file-missing"
-	Unclaimed          Code = "unclaimed"
-	PluginDamaged      Code = "plugin-damaged"
-	PluginDown         Code = "plugin-down"
-	DriverUnregistered Code = "driver-unregistered"
-	VersionDiffers     Code = "version-differs"
-	KernelUnfit        Code = "kernel-unfit"
-	KernelLacks        Code = "kernel-lacks"
-	KernelOld          Code = "kernel-old"
-	KernelRefuses      Code = "kernel-refuses"
-	EngineUnavailable  Code = "engine-unavailable"
-	EngineDiffers      Code = "engine-differs"
-	EngineStricter     Code = "engine-stricter"
-	EngineUnread       Code = "engine-unread"
-	PoolsIgnored       Code = "pools-ignored"
-	EngineOld          Code = "engine-old"
-	MountMissing       Code = "mount-missing"
-	NetworkUnknown     Code = "network-unknown"
-	ContainerUnknown   Code = "container-unknown"
-	NetworkForgotten   Code = "network-forgotten"
-	SpaceLow           Code = "space-low"
-	FilesLow           Code = "files-low"
-	LeftBehind         Code = "left-behind"
-	Unchecked          Code = "unchecked"
+	PluginFailed           Code = "plugin-failed"
+	TaskEnded              Code = "task-ended"
+	MetricsUnserved        Code = "metrics-unserved"
+	SettingWrong           Code = "setting-wrong"
+	NamesUnserved          Code = "names-unserved"
+	ResolversOutdated      Code = "resolvers-outdated"
+	StateFileMissing       Code = "state-file-missing"
+	Unclaimed              Code = "unclaimed"
+	PluginDamaged          Code = "plugin-damaged"
+	PluginDown             Code = "plugin-down"
+	DriverUnregistered     Code = "driver-unregistered"
+	VersionDiffers         Code = "version-differs"
+	KernelUnfit            Code = "kernel-unfit"
+	KernelLacks            Code = "kernel-lacks"
+	KernelOld              Code = "kernel-old"
+	KernelRefuses          Code = "kernel-refuses"
+	EngineUnavailable      Code = "engine-unavailable"
+	EngineDiffers          Code = "engine-differs"
+	EngineStricter         Code = "engine-stricter"
+	EngineUnread           Code = "engine-unread"
+	PoolsIgnored           Code = "pools-ignored"
+	EngineOld              Code = "engine-old"
+	MountMissing           Code = "mount-missing"
+	NetworkUnknown         Code = "network-unknown"
+	ContainerUnknown       Code = "container-unknown"
+	NetworkUnknownToEngine Code = "network-forgotten"
+	SpaceLow               Code = "space-low"
+	FilesLow               Code = "files-low"
+	LeftBehind             Code = "left-behind"
+	Unchecked              Code = "unchecked"
 )
 
 var pluginKinds = map[Code]Kind{
@@ -165,7 +165,7 @@ var pluginKinds = map[Code]Kind{
 		Follows: "nothing is repaired for it; on a LAN, it also loses its host access, its published ports and its lease",
 		Do:      "weft network restore",
 	},
-	NetworkForgotten: {
+	NetworkUnknownToEngine: {
 		Severity: Warning, Title: "weft has a network that Docker does not know",
 		Follows: "its subnet stays in use",
 		Do:      "weft network forget ID",

@@ -42,14 +42,14 @@ func (d Host) missingGroups() (findings []health.Finding) {
 // blockedPorts returns a finding for each container with ports of `weft publish` that stay closed.
 func (d Host) blockedPorts() (findings []health.Finding) {
 	for _, e := range d.Endpoints {
-		if len(e.WithheldPorts) == 0 {
+		if len(e.BlockedPorts) == 0 {
 			continue
 		}
 		name := container(e, d.Holders())
 		subject := cmp.Or(name, "endpoint "+terminal.Short(e.ID))
-		ports := strings.Join(each(e.WithheldPorts, func(p status.WithheldPort) string { return p.Port }), " ")
-		reasons := slices.Compact(each(e.WithheldPorts, func(p status.WithheldPort) string { return p.Reason }))
-		finding := health.PortWithheld.Of(subject, "%s: %s", ports, strings.Join(reasons, "; ")).About(e.ID)
+		ports := strings.Join(each(e.BlockedPorts, func(p status.BlockedPort) string { return p.Port }), " ")
+		reasons := slices.Compact(each(e.BlockedPorts, func(p status.BlockedPort) string { return p.Reason }))
+		finding := health.PortBlocked.Of(subject, "%s: %s", ports, strings.Join(reasons, "; ")).About(e.ID)
 		finding.Do = strings.ReplaceAll(finding.Do, "CONTAINER PORT", cmp.Or(name, "CONTAINER")+" "+ports)
 		findings = append(findings, finding)
 	}

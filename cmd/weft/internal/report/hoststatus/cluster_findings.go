@@ -33,7 +33,7 @@ func clusterFindings(c overlay.Status) (list []health.Finding) {
 			list = append(list, health.HostRelayed.Of("host "+p.Name, "relayed by %s, as %s", cmp.Or(r.By, "nobody"), r.Reason).About(p.ID))
 		}
 	}
-	for _, t := range c.Troubles {
+	for _, t := range c.Warnings {
 		if t.Member != "" {
 			continue // the host is among the unreachable ones
 		}
@@ -72,7 +72,7 @@ func UnreachableHosts(c overlay.Status) (list []cluster.Peer) {
 			list = append(list, p)
 		}
 	}
-	for _, t := range c.Troubles {
+	for _, t := range c.Warnings {
 		listed := slices.ContainsFunc(list, func(p cluster.Peer) bool { return p.ID == t.ID })
 		if t.Member != "" && !listed {
 			list = append(list, cluster.Peer{ID: t.ID, Name: t.Member, Unreachable: t.Since})
@@ -87,10 +87,10 @@ func unreachableFinding(c overlay.Status, p cluster.Peer) health.Finding {
 	if !c.Alone.IsZero() {
 		return f.Doing("this host has no token or PEERS any more; return with a token of another host: weft cluster join TOKEN")
 	}
-	if t, missing := cluster.MissingUnderlay(c.Troubles); missing {
+	if t, missing := cluster.MissingUnderlay(c.Warnings); missing {
 		return withRemedy(f, t.Remedy)
 	}
-	for _, t := range c.Troubles {
+	for _, t := range c.Warnings {
 		if t.Member != "" && t.ID == p.ID {
 			f.Detail += ", " + t.Reason
 			return withRemedy(f, t.Remedy)

@@ -12,7 +12,7 @@ func TestEgressGatewayIsAdvisedToKeepAntispoofing(t *testing.T) {
 	// A container whose name is unknown may also be an egress gateway.
 	for name, want := range map[string]string{"vpn": KeepAntispoofing, "router": "allowed_addresses=", "": "never a network's egress gateway"} {
 		h := Empty()
-		h.Endpoints = []status.Endpoint{{ID: "a", Container: "vpn", WayOut: true}, {ID: "b", Container: name, Refused: map[string]uint64{"address": 3}}}
+		h.Endpoints = []status.Endpoint{{ID: "a", Container: "vpn", EgressGateway: true}, {ID: "b", Container: name, Refused: map[string]uint64{"address": 3}}}
 		for _, got := range []string{fmt.Sprint(h.Findings()), fmt.Sprint(h.endpoints(false))} {
 			if !strings.Contains(got, want) {
 				t.Errorf("container %q: %s, want %q", name, got, want)
@@ -30,12 +30,12 @@ func TestStatusWarnsOfMissingEgressGateway(t *testing.T) {
 	}{
 		{nil, false},
 		{[]status.Endpoint{web}, true},
-		{[]status.Endpoint{web, {State: "left", WayOut: true}}, true},
-		{[]status.Endpoint{web, {State: "up", WayOut: true}}, false},
+		{[]status.Endpoint{web, {State: "left", EgressGateway: true}}, true},
+		{[]status.Endpoint{web, {State: "up", EgressGateway: true}}, false},
 	} {
 		h := Empty()
 		h.Networks = []status.Network{{ID: "n", Egress: "driver", Options: map[string]string{"egress": "group:vpn"}}}
-		h.Networks[0].CheckWayOut(c.list)
+		h.Networks[0].CheckEgressGateway(c.list)
 		table := fmt.Sprint(h.networks(true))
 		if strings.Contains(table, want) != c.missing || strings.Contains(fmt.Sprint(h.Findings()), want) != c.missing || strings.Contains(table, "driver ") {
 			t.Errorf("%+v: %s %v", c, table, h.Findings())

@@ -65,12 +65,12 @@ func (d Host) Only(filters []string) (Host, error) {
 		return false
 	})
 	d.Pools = slices.DeleteFunc(slices.Clone(d.Pools), func(p poolstatus.Pool) bool { return !subnets[subnet{p.Tenant(), p.Pool}] })
-	d.KeptPorts = slices.DeleteFunc(slices.Clone(d.KeptPorts), func(k status.KeptPorts) bool {
+	d.RemovedNetworkPorts = slices.DeleteFunc(slices.Clone(d.RemovedNetworkPorts), func(k status.RemovedNetworkPorts) bool {
 		return !networks[k.Network] || !is("container", k.Container, "")
 	})
 	d.Pins = slices.DeleteFunc(slices.Clone(d.Pins), func(p poolstatus.Pin) bool { return !subnets[subnet{space.TenantOf(p.Space), p.Pool}] })
 	d.keepDHCPRecordsOfPools()
-	d.KeptNames = slices.DeleteFunc(slices.Clone(d.KeptNames), func(n poolstatus.KeptName) bool { return !subnets[subnet{space.TenantOf(n.Space), n.Pool}] })
+	d.SavedBindings = slices.DeleteFunc(slices.Clone(d.SavedBindings), func(n poolstatus.SavedBinding) bool { return !subnets[subnet{space.TenantOf(n.Space), n.Pool}] })
 	return d, nil
 }
 

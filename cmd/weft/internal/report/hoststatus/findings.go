@@ -65,14 +65,14 @@ func (d Host) Findings() []health.Finding {
 		if n.Unchecked {
 			add(antispoofUndecided(n))
 		}
-		if n.WayOutMissing {
+		if n.EgressGatewayMissing {
 			add(egressGatewayMissing(n))
 		}
 		if f, ok := d.networkPolicyLost(n); ok {
 			add(f)
 		}
 	}
-	for _, k := range d.KeptPorts {
+	for _, k := range d.RemovedNetworkPorts {
 		if f, ok := d.policyLost(k); ok {
 			add(f)
 		}
@@ -131,8 +131,8 @@ func antispoofUndecided(n status.Network) health.Finding {
 // egressGatewayMissing returns the finding for a network whose egress gateway container is not running.
 func egressGatewayMissing(n status.Network) health.Finding {
 	who := strings.NewReplacer("group:", "container of group ", "container:", "container ").Replace(n.Options["egress"])
-	f := health.WayOutMissing.Of("network "+Title(n), "no %s runs, so outbound traffic is blocked", who).About(n.ID)
-	f.Do = n.WayOutRemedy()
+	f := health.EgressGatewayMissing.Of("network "+Title(n), "no %s runs, so outbound traffic is blocked", who).About(n.ID)
+	f.Do = n.EgressGatewayRemedy()
 	if strings.HasPrefix(n.Options["egress"], "container:") {
 		f.Do += "; if it was renamed: weft doctor"
 	}
@@ -152,7 +152,7 @@ func unclaimed(list []string) health.Finding {
 func (d Host) forgedSource(subject string, e status.Endpoint, holders *Holders) health.Finding {
 	f := health.SenderRefused.Of(subject, "%s", describeDrops(e)).About(e.ID)
 	name := container(e, holders)
-	if name != "" && slices.ContainsFunc(d.Endpoints, func(o status.Endpoint) bool { return o.WayOut && container(o, holders) == name }) {
+	if name != "" && slices.ContainsFunc(d.Endpoints, func(o status.Endpoint) bool { return o.EgressGateway && container(o, holders) == name }) {
 		return f.Doing(KeepAntispoofing)
 	}
 	for _, n := range d.Networks {
@@ -189,7 +189,7 @@ func withRemedy(f health.Finding, remedy string) health.Finding {
 
 func (d Host) unreleased() (list []health.Finding) {
 	for _, text := range d.Unreleased {
-		list = append(list, health.ServerTrouble.Of("removed network", "%s", text))
+		list = append(list, health.ServerFailing.Of("removed network", "%s", text))
 	}
 	return list
 }
@@ -198,8 +198,8 @@ func serverFindings(p poolstatus.Pool) (list []health.Finding) {
 	if p.Server == nil {
 		return nil
 	}
-	if p.Server.Trouble != "" {
-		f := health.ServerTrouble.Of("pool "+p.Pool, "%s", p.Server.Trouble).About(p.Pool)
+	if p.Server.Warning != "" {
+		f := health.ServerFailing.Of("pool "+p.Pool, "%s", p.Server.Warning).About(p.Pool)
 		if strings.Contains(f.Detail, " to servers/") { // the token or the certificate is at fault, not the server
 			f.Do = "write that file; if it is missing, `weft doctor` shows the command"
 		}
@@ -241,7 +241,7 @@ func poolFindings(p poolstatus.Pool) (list []health.Finding) {
 		return list
 	}
 	for _, l := range p.DHCP.Leases {
-		if l.Trouble != "" {
+		if l.LastError != "" {
 			list = append(list, leaseFinding(p, l))
 		}
 	}

@@ -33,7 +33,7 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 		health.NetworkCut:      func(h *Host) { h.Networks = []status.Network{{ID: "n", Warning: "parent eth0 is down"}} },
 		health.EndpointLost:    func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", State: "up"}, {ID: "f", State: "lost"}} },
 		health.PortWaiting:     func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", Ports: []status.Port{{}, {Waiting: true}}}} },
-		health.PortWithheld:    func(h *Host) { h.Endpoints = []status.Endpoint{{WithheldPorts: make([]status.WithheldPort, 1)}} },
+		health.PortBlocked:     func(h *Host) { h.Endpoints = []status.Endpoint{{BlockedPorts: make([]status.BlockedPort, 1)}} },
 		health.AddressConflict: func(h *Host) { h.Endpoints = []status.Endpoint{{Conflicts: make([]status.Conflict, 1)}} },
 		health.PortLost:        func(h *Host) { h.Endpoints = []status.Endpoint{{ID: "e", ClosedPorts: []string{"8080:80"}}} },
 		health.DNSStillOpen:    func(h *Host) { h.Endpoints = []status.Endpoint{{DNSAfterRestart: status.DNSCloses}} },
@@ -44,17 +44,17 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 		health.AddressStranded: func(h *Host) { h.Pools = []poolstatus.Pool{{Stranded: []netip.Addr{netip.IPv6Loopback()}}} },
 		health.AddressChanged:  func(h *Host) { h.Pools = []poolstatus.Pool{{Changes: make([]poolstatus.AddressChange, 1)}} },
 		health.LeaseRefused: func(h *Host) {
-			h.Pools = []poolstatus.Pool{{DHCP: &leases.Status{Leases: []leases.LeaseStatus{{Trouble: "refused", Refused: true}}}}}
+			h.Pools = []poolstatus.Pool{{DHCP: &leases.Status{Leases: []leases.LeaseStatus{{LastError: "refused", Refused: true}}}}}
 		},
-		health.LeaseTrouble: func(h *Host) {
-			h.Pools = []poolstatus.Pool{{DHCP: &leases.Status{Leases: []leases.LeaseStatus{{}, {Trouble: "it says no"}}}}}
+		health.LeaseFailing: func(h *Host) {
+			h.Pools = []poolstatus.Pool{{DHCP: &leases.Status{Leases: []leases.LeaseStatus{{}, {LastError: "it says no"}}}}}
 		},
 		health.HostUnreachable: func(h *Host) { h.Cluster.Peers = []cluster.Peer{{Name: "a"}, {Name: "b", Unreachable: at}} },
 		health.HostRelayed:     func(h *Host) { h.Cluster.Peers = []cluster.Peer{{Name: "b", Relay: &cluster.Detour{By: "c"}}} },
 		health.HostIndirect:    func(h *Host) { h.Cluster.Peers = []cluster.Peer{{Name: "b", Indirect: at}} },
 		health.HostAlone:       func(h *Host) { h.Cluster.Alone = at },
-		health.HostRefused:     func(h *Host) { h.Cluster.Troubles = []cluster.Trouble{{Peer: "b", Reason: "another password"}} },
-		health.HostIDDuplicate: func(h *Host) { h.Cluster.Troubles = []cluster.Trouble{{Peer: "b", Duplicate: true}} },
+		health.HostRefused:     func(h *Host) { h.Cluster.Warnings = []cluster.Warning{{Peer: "b", Reason: "another password"}} },
+		health.HostIDDuplicate: func(h *Host) { h.Cluster.Warnings = []cluster.Warning{{Peer: "b", Duplicate: true}} },
 		health.EtcdFull:        func(h *Host) { h.Cluster.Deaf = cluster.Deafness{Since: at, Error: "NOSPACE", FullAt: 7} },
 		health.EtcdUnavailable: func(h *Host) { h.Cluster.Deaf = cluster.Deafness{Since: at, Error: "etcd is away"} },
 		health.ClusterConflict: func(h *Host) { h.Cluster.Disputes = []cluster.Conflict{{Reason: "10.0.0.2 twice"}} },
@@ -76,7 +76,7 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 	known := Empty()
 	known.Networks = []status.Network{{ID: "n", Warning: "a; b", Remedy: "do"}}
 	known.Pools = []poolstatus.Pool{{Pool: "p", Warning: "a; b", Remedy: "do"}}
-	known.Cluster.Troubles = []cluster.Trouble{{ID: "h", Reason: "a; b", Remedy: "do"}}
+	known.Cluster.Warnings = []cluster.Warning{{ID: "h", Reason: "a; b", Remedy: "do"}}
 	known.Cluster.Disputes = []cluster.Conflict{{ID: "10.0.0.2", Reason: "a; b", Remedy: "do"}}
 	ids := ""
 	for _, f := range known.Findings() {

@@ -34,8 +34,8 @@ type Host struct {
 	HostID string `json:"hostID,omitempty"`
 	// FormerDUIDs has the DUIDs that this host's disk had in other machines, the newest first.
 	FormerDUIDs []string `json:"formerDUIDs,omitempty"`
-	// RegistrationKept is set if the plugin declined to register at its start, because Docker still had the driver.
-	RegistrationKept bool `json:"registrationKept,omitempty"`
+	// RegistrationDeclined is set if the plugin declined to register at its start, because Docker still had the driver.
+	RegistrationDeclined bool `json:"registrationKept,omitempty"`
 	// Failing lists the background tasks that ended and are being restarted, with the reasons.
 	Failing []string `json:"failing"`
 	// WriteError says why the records cannot be written.
@@ -53,8 +53,8 @@ type Host struct {
 	DNSServers []string `json:"dnsServers,omitzero"`
 	status.Status
 	Pools []poolstatus.Pool `json:"pools"`
-	// KeptNames lists the saved bindings: the addresses that container names had in removed networks.
-	KeptNames []poolstatus.KeptName `json:"keptNames,omitempty"`
+	// SavedBindings lists the saved bindings: the addresses that container names had in removed networks.
+	SavedBindings []poolstatus.SavedBinding `json:"keptNames,omitempty"`
 	// IdleLeases lists the addresses that DHCP servers hold for stopped or removed containers.
 	IdleLeases []poolstatus.IdleLease `json:"idleLeases,omitempty"`
 	// StaticRanges lists the addresses of `weft address static`.
@@ -84,7 +84,7 @@ func Empty() Host {
 	h := Host{Phase: Recovering, Failing: []string{}, Pools: []poolstatus.Pool{}, Refused: []egress.Refusal{}, RefusedTotal: map[string]uint64{}}
 	h.Networks, h.Endpoints, h.Drift.Repaired, h.Unclaimed = []status.Network{}, []status.Endpoint{}, []string{}, []string{}
 	h.Guard = []string{}
-	h.Cluster = overlay.Status{Peers: []cluster.Peer{}, Conflicts: []string{}, Disputes: []cluster.Conflict{}, Troubles: []cluster.Trouble{}}
+	h.Cluster = overlay.Status{Peers: []cluster.Peer{}, Conflicts: []string{}, Disputes: []cluster.Conflict{}, Warnings: []cluster.Warning{}}
 	return h
 }
 

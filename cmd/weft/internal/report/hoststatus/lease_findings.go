@@ -15,9 +15,9 @@ func leaseFinding(p poolstatus.Pool, l leases.LeaseStatus) health.Finding {
 	if l.Name != "" {
 		subject += " of " + l.Name
 	}
-	cause, _, _ := strings.Cut(l.Trouble, ": check that ") // The finding has its own advice.
+	cause, _, _ := strings.Cut(l.LastError, ": check that ") // The finding has its own advice.
 	if !l.Refused {
-		return health.LeaseTrouble.Of(subject, "%s", cause).About(l.Address.String())
+		return health.LeaseFailing.Of(subject, "%s", cause).About(l.Address.String())
 	}
 	f := health.LeaseRefused.Of(subject, "%s", strings.TrimPrefix(cause, "refused: ")).About(l.Address.String())
 	reserved := slices.ContainsFunc(p.Names, func(n poolstatus.Name) bool { return n.Reserved && n.Address == l.Address })

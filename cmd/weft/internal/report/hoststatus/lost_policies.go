@@ -11,16 +11,16 @@ import (
 // match them by subnet, which another project may have taken. names has Docker's networks by ID.
 func (d *Host) MatchLostPolicies(names map[string]string) {
 	d.Networks = slices.Clone(d.Networks) // Copies of a Host share its lists.
-	d.KeptPorts = slices.Clone(d.KeptPorts)
+	d.RemovedNetworkPorts = slices.Clone(d.RemovedNetworkPorts)
 	for i, n := range d.Networks {
 		if name := names[n.ID]; isComparable(name, n.ID, n.LostPolicyOf) {
 			d.matchLostPolicy(&d.Networks[i], name)
 		}
 	}
-	for i, k := range d.KeptPorts {
+	for i, k := range d.RemovedNetworkPorts {
 		name := names[k.Network]
 		if k.LostPolicyOf != "" && isComparable(name, k.Network, k.LostPolicyOf) && name != k.LostPolicyOf {
-			d.KeptPorts[i].Network = ""
+			d.RemovedNetworkPorts[i].Network = ""
 		}
 	}
 }

@@ -15,8 +15,8 @@ func TestStatusShowsNamesAndPortsOfRemovedNetworks(t *testing.T) {
 	h, end := Empty(), time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	h.Phase = Serving
 	h.Networks = []status.Network{{ID: "n", Name: "shop", LostPolicyOf: "shop", LostPolicy: "policy=closed\nallow lan -> * tcp 80\n"}}
-	h.KeptNames = []poolstatus.KeptName{{Name: "db", Address: netip.MustParseAddr("10.2.0.3"), Pool: "10.2.0.0/24", Space: "weft-local", Expires: end}}
-	h.KeptPorts = []status.KeptPorts{
+	h.SavedBindings = []poolstatus.SavedBinding{{Name: "db", Address: netip.MustParseAddr("10.2.0.3"), Pool: "10.2.0.0/24", Space: "weft-local", Expires: end}}
+	h.RemovedNetworkPorts = []status.RemovedNetworkPorts{
 		{Container: "db", Ports: []string{"5432:5432/tcp"}, Subnets: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}, Expires: end},
 		{Container: "web", Ports: []string{"8080:80/tcp"}, Network: "n", LostPolicyOf: "shop", LostPolicy: "policy=closed\nallow lan -> * tcp 80\n"},
 	}
@@ -71,7 +71,7 @@ func TestLostPolicyCanBeForgottenByItsNetworksName(t *testing.T) {
 func TestOverviewHasOneLineForNamesOfRemovedNetworks(t *testing.T) {
 	h := Empty()
 	h.Phase = Serving
-	h.KeptNames = []poolstatus.KeptName{{Name: "shop-db"}, {Name: "shop-web"}}
+	h.SavedBindings = []poolstatus.SavedBinding{{Name: "shop-db"}, {Name: "shop-web"}}
 	const summary = "names remembered from removed networks: 2; `weft status pools` lists them\n"
 	if text := h.text(Form{}); !strings.Contains(text, summary) || strings.Contains(text, "shop-") {
 		t.Errorf("weft status:\n%s", text)

@@ -18,7 +18,7 @@ import (
 // savedPortsLines returns a status line for each container that has saved ports of `weft publish` from a removed
 // network.
 func (d Host) savedPortsLines() (lines [][]string) {
-	for _, k := range d.KeptPorts {
+	for _, k := range d.RemovedNetworkPorts {
 		if f, ok := d.policyLost(k); ok {
 			remedy := fmt.Sprintf("`weft doctor` prints the command that sets it again; `weft publish %s %s` opens them without it",
 				k.Container, strings.Join(k.Ports, " "))
@@ -38,7 +38,7 @@ func (d Host) savedPortsLines() (lines [][]string) {
 
 // policyLost returns the finding for saved ports that stay closed because the recreated network lacks the policy
 // of the removed one.
-func (d Host) policyLost(k status.KeptPorts) (f health.Finding, ok bool) {
+func (d Host) policyLost(k status.RemovedNetworkPorts) (f health.Finding, ok bool) {
 	at := slices.IndexFunc(d.Networks, func(n status.Network) bool { return n.ID == k.Network })
 	if k.LostPolicy == "" || at < 0 {
 		return f, false
@@ -53,7 +53,7 @@ func (d Host) policyLost(k status.KeptPorts) (f health.Finding, ok bool) {
 // networkPolicyLost returns the finding for a recreated network that lacks the policy of the removed one, unless a
 // finding about closed ports already reports that.
 func (d Host) networkPolicyLost(n status.Network) (f health.Finding, ok bool) {
-	said := slices.ContainsFunc(d.KeptPorts, func(k status.KeptPorts) bool { return k.Network == n.ID && k.LostPolicy != "" })
+	said := slices.ContainsFunc(d.RemovedNetworkPorts, func(k status.RemovedNetworkPorts) bool { return k.Network == n.ID && k.LostPolicy != "" })
 	if n.LostPolicy == "" || said {
 		return f, false
 	}

@@ -21,7 +21,7 @@ func TestStatusNamesTenantOfSharedSpace(t *testing.T) {
 	const stored = "s..tenant-red"
 	d := example()
 	d.Pools = []poolstatus.Pool{{Pool: "10.44.0.0/24", Space: stored, Stranded: []netip.Addr{netip.MustParseAddr("10.44.0.5")}}}
-	d.KeptNames = []poolstatus.KeptName{{Name: "db", Space: stored}}
+	d.SavedBindings = []poolstatus.SavedBinding{{Name: "db", Space: stored}}
 	got := d.text(Form{}) + d.text(Form{Sections: []string{"pools"}})
 	if strings.Contains(got, stored) {
 		t.Errorf("the status shows the stored name:\n%s", got)

@@ -59,7 +59,7 @@ func (d Host) networks(wide bool) [][]string {
 		if n.Warning != "" {
 			table = append(table, []string{warning("network "+Title(n), n.Warning, n.Remedy)})
 		}
-		if n.WayOutMissing {
+		if n.EgressGatewayMissing {
 			f := egressGatewayMissing(n)
 			table = append(table, []string{warning(f.Subject, f.Detail, f.Remedy())})
 		}
@@ -70,8 +70,8 @@ func (d Host) networks(wide bool) [][]string {
 		if len(n.EmptyGroups) > 0 {
 			table = append(table, []string{fmt.Sprintf("network %s: %s", Title(n), policy.Unused(n.EmptyGroups))})
 		}
-		for _, name := range slices.Sorted(maps.Keys(n.Remembered)) {
-			ports := strings.Join(n.Remembered[name], ", ")
+		for _, name := range slices.Sorted(maps.Keys(n.SavedPorts)) {
+			ports := strings.Join(n.SavedPorts[name], ", ")
 			table = append(table, []string{fmt.Sprintf("network %s: publishes %s whenever container %s runs", Title(n), ports, name)})
 		}
 		if n.Unchecked {

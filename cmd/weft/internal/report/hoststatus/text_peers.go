@@ -15,7 +15,7 @@ import (
 // peers lists the other hosts. The overview has fewer counters, and the networks by name.
 func (d Host) peers(overview bool) [][]string {
 	rows := [][]string{{"PEER", "ADDRESS", "STATE", "TUNNEL", "NETWORKS"}}
-	encrypted := slices.ContainsFunc(d.Cluster.Peers, func(p cluster.Peer) bool { return p.Cipher != nil || p.IPsec != nil })
+	encrypted := slices.ContainsFunc(d.Cluster.Peers, func(p cluster.Peer) bool { return p.WireGuard != nil || p.IPsec != nil })
 	if encrypted {
 		rows[0] = append(rows[0], "ENCRYPTED")
 	}
@@ -64,13 +64,13 @@ func (d Host) peers(overview bool) [][]string {
 		rows = append(rows, []string{warning("for "+d.ago(d.Cluster.Alone), k.Title, k.Do)})
 	}
 	for _, p := range UnreachableHosts(d.Cluster) {
-		told := slices.ContainsFunc(d.Cluster.Troubles, func(t cluster.Trouble) bool { return t.ID != "" && t.ID == p.ID })
+		told := slices.ContainsFunc(d.Cluster.Warnings, func(t cluster.Warning) bool { return t.ID != "" && t.ID == p.ID })
 		if !told {
 			k := unreachableFinding(d.Cluster, p)
 			rows = append(rows, []string{warning(cmp.Or(p.Name, p.ID)+", for "+d.ago(p.Unreachable), "it is unreachable", k.Do)})
 		}
 	}
-	for _, t := range d.Cluster.Troubles {
+	for _, t := range d.Cluster.Warnings {
 		rows = append(rows, []string{warning(t.Peer+", for "+d.ago(t.Since), t.Reason, t.Remedy)})
 	}
 	for _, line := range d.Cluster.Conflicts {
@@ -105,7 +105,7 @@ func describeNAT(n *cluster.NAT) string {
 // encryption describes the encryption to a host.
 func (d Host) encryption(p cluster.Peer) string {
 	var list []string
-	if p.Cipher != nil {
+	if p.WireGuard != nil {
 		list = append(list, d.wireguard(p))
 	}
 	if c := p.IPsec; c != nil && c.Handshake.IsZero() {
@@ -118,7 +118,7 @@ func (d Host) encryption(p cluster.Peer) string {
 }
 
 func (d Host) wireguard(p cluster.Peer) string {
-	c, path := p.Cipher, "direct"
+	c, path := p.WireGuard, "direct"
 	if r := p.Relay; r != nil && r.By == "" {
 		path = "no path, as " + r.Reason
 	} else if r != nil {

@@ -122,11 +122,11 @@ func (d Host) names(overview bool) [][]string {
 	for _, p := range d.Pins {
 		rows = append(rows, []string{p.Name, p.Address.String(), "-", p.Pool, space.Title(p.Space), "pinned"})
 	}
-	if overview && len(d.KeptNames) > 0 {
-		summary := fmt.Sprintf("names remembered from removed networks: %d; `weft status pools` lists them", len(d.KeptNames))
+	if overview && len(d.SavedBindings) > 0 {
+		summary := fmt.Sprintf("names remembered from removed networks: %d; `weft status pools` lists them", len(d.SavedBindings))
 		return withNotes(rows, append(lines, []string{summary}))
 	}
-	for _, n := range d.KeptNames {
+	for _, n := range d.SavedBindings {
 		state := "network removed, kept until " + n.Expires.UTC().Format(time.DateOnly)
 		rows = append(rows, []string{n.Name, n.Address.String(), "-", n.Pool, space.Title(n.Space), state})
 	}
@@ -151,7 +151,7 @@ func (d Host) leases() [][]string {
 			} else if !l.Expires.After(d.Now) {
 				ends = d.ago(l.Expires) + " ago"
 			}
-			rows = append(rows, []string{l.Address.String(), terminal.OrDash(l.Name), terminal.OrDash(l.MAC), p.Space, ends, terminal.OrDash(l.Trouble)})
+			rows = append(rows, []string{l.Address.String(), terminal.OrDash(l.Name), terminal.OrDash(l.MAC), p.Space, ends, terminal.OrDash(l.LastError)})
 		}
 		if flags := dnsFlags(p.DHCP.Leases); flags != "" {
 			lines = append(lines, []string{fmt.Sprintf("the DHCP server on %s offers DNS servers, but a plugin cannot pass them to Docker; to use them: %s",

@@ -235,7 +235,7 @@ func TestPeerTableShowsReachabilityAndEncryption(t *testing.T) {
 			{Name: "friend", NAT: &cluster.NAT{Here: netip.MustParseAddr("203.0.113.12"), There: netip.MustParseAddr("203.0.113.11")}},
 			{Name: "th\x1b[2J\u009bree\u00a0x", Unreachable: at, Unheard: true},
 		},
-		Troubles:  []cluster.Trouble{{Peer: "host9", ID: "9", Reason: "it has another password", Since: at.Add(-26 * time.Hour)}},
+		Warnings:  []cluster.Warning{{Peer: "host9", ID: "9", Reason: "it has another password", Since: at.Add(-26 * time.Hour)}},
 		Conflicts: []string{"10.1.0.2 is claimed twice"},
 	}
 	var out strings.Builder
@@ -259,8 +259,8 @@ th?[2J?ree?x  -          unreachable, reported by peers 3m ago                  
 	if out.String() != want {
 		t.Errorf("got\n%swant\n%s", &out, want)
 	}
-	doc.Cluster.Peers[0].Cipher = &datapath.PeerState{Handshake: at}
-	doc.Cluster.Peers[1].Cipher = &datapath.PeerState{Handshake: at}
+	doc.Cluster.Peers[0].WireGuard = &datapath.PeerState{Handshake: at}
+	doc.Cluster.Peers[1].WireGuard = &datapath.PeerState{Handshake: at}
 	doc.Cluster.Peers[1].Relay = &cluster.Detour{By: "one", Since: at, Reason: "nothing comes from 192.0.2.2:7957"}
 	doc.Cluster.Peers[0].Tunnel.MTU = 1428
 	lost := doc.Cluster.Peers[0]
@@ -335,7 +335,7 @@ func TestStatusShowsToWhomAnAddressIsBound(t *testing.T) {
 
 func TestStatusListsDHCPLeasesAndTheirErrors(t *testing.T) {
 	dhcp := leases.Status{Link: "eth0", Leases: []leases.LeaseStatus{
-		{Address: netip.MustParseAddr("192.168.1.9"), Name: "nas", MAC: "02:00:00:00:00:01", Expires: at.Add(time.Hour), Trouble: "it says no\x1b[2J"},
+		{Address: netip.MustParseAddr("192.168.1.9"), Name: "nas", MAC: "02:00:00:00:00:01", Expires: at.Add(time.Hour), LastError: "it says no\x1b[2J"},
 		{Address: netip.MustParseAddr("192.168.1.8"), MAC: "02:00:00:00:00:02", Expires: at},
 		{Address: netip.MustParseAddr("192.168.1.7"), MAC: "02:00:00:00:00:03", Expires: at.Add(infiniteLease)},
 	}}

@@ -38,7 +38,7 @@ func Of(networks []status.Network, pools []poolstatus.Pool) *Needs {
 	}
 	for _, pool := range pools {
 		if s := pool.Server; s != nil {
-			n.addServer(s.URL, strings.Contains(s.Trouble, "unknown authority"))
+			n.addServer(s.URL, strings.Contains(s.Warning, "unknown authority"))
 		}
 	}
 	return n

@@ -23,7 +23,7 @@ func TestMissingNamesOnlyFilesThatAreNeeded(t *testing.T) {
 		{"https://New/weft", "", `install -Dm600 ipam.token "/state/servers/new.token"; install -Dm600 ipam.crt "/state/servers/new.crt"`},
 		{"unix:ipam.sock", "", `start weft-ipam with --listen unix:"/state/ipam.sock"`},
 	} {
-		pool := poolstatus.Pool{Server: &poolstatus.Server{URL: c.url, Trouble: c.trouble}}
+		pool := poolstatus.Pool{Server: &poolstatus.Server{URL: c.url, Warning: c.trouble}}
 		needs := Of(nil, []poolstatus.Pool{pool, pool, {}})
 		needs.AddPool(nil)
 		needs.AddPool(map[string]string{"server": c.url})
