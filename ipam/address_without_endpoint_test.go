@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// These durations mirror those of package book.
+// These durations mirror those of package allocator.
 const (
 	awaitTime  = 45 * time.Second
 	awaitStart = 2 * time.Minute

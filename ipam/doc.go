@@ -29,7 +29,7 @@
 //     host owns blocks of the subnet. DHCP (dhcp=LINK): leased on one link, so that several
 //     networks may have the subnet.
 //   - Pool: one subnet of one space. Its range (--ip-range) limits automatic choice only. Networks
-//     on one LAN may share a pool, each with its own range: see package networks.
+//     on one LAN may share a pool, each with its own range: see package poolconfig.
 //   - Pool ID: space, subnet and range. The engine keeps only this, so its meaning never changes.
 //     If the record of a pool is lost, its ID restores it.
 //   - Authority: the source of a pool's addresses, which has its records: this host's disk, the
@@ -44,7 +44,7 @@
 //   - Record, then respond. Mark an address under the pool's lock and write it without any lock, so
 //     that concurrent requests on one pool share a sync. If the outcome is unknown or a release
 //     fails, the mark stays until [IPAM.Loops] have certainly deleted the record.
-//   - Each pool has an allocator, a [book.Book], which chooses the lowest free address, but first one that was
+//   - Each pool has an allocator, a [allocator.Book], which chooses the lowest free address, but first one that was
 //     released only moments ago. In a swarm and in shared spaces, it chooses the one after the
 //     last; after a restart, the one after the newest record. Addresses in quarantine or bound to a
 //     name come last. An automatic gateway is the first free address of the range, or else of the
@@ -57,7 +57,7 @@
 //   - A new swarm allocator on this host first repeats all that it knows. Whatever it omits is unconfirmed, and may be
 //     reassigned by its other requests: see swarm_leader.go.
 //   - In a shared space, a host's view of the others may be late. The write to the store decides:
-//     see package claims. Until the store has responded once, requests for shared spaces fail;
+//     see package etcdclaims. Until the store has responded once, requests for shared spaces fail;
 //     others do not wait for it.
 //   - In a pool with DHCP, the server chooses: see the packages dhcprules and leases. No lock is held during the
 //     exchange. The DHCP client is marked as in use first, so that no two requests use the same one. Record the lease
@@ -74,7 +74,7 @@
 //  1. IPAM.turn, or a changes lock. IPAM.changes has one for each backend (type place): the disk, the cluster, and DHCP
 //     servers. They are channels, because they are held while waiting for the backend, and other waiters must obey
 //     their contexts.
-//  2. The channels of a [divided.Ledger], with writing last, or those of a [stock.Stock]: joining, then callLock.
+//  2. The channels of a [divided.Ledger], with writing last, or those of a [prefetch.Stock]: joining, then callLock.
 //  3. epoch.mu, the mutex of a [dhcpclients.Table], records of a [leases.Book], or the mutex of
 //     [leases.Host.CountSuspend].
 //  4. IPAM.mu, for the table of pools.

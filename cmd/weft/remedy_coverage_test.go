@@ -41,7 +41,7 @@ func adviceCodes(t *testing.T) map[string]bool {
 	for _, k := range health.Kinds() {
 		codes["finding "+string(k.Code)] = true
 	}
-	for _, m := range matchesInSources(t, "internal/inspect/health/kinds_*.go", `(\w+) +Code = "([a-z-]+)"`) {
+	for _, m := range matchesInSources(t, "internal/report/health/kinds_*.go", `(\w+) +Code = "([a-z-]+)"`) {
 		findings[m[1]] = m[2]
 	}
 	// explain has its own codes, and borrows those of some findings.

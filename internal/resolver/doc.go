@@ -4,5 +4,6 @@
 // the package knows nothing of networks or hosts. It can forward other queries to this host's resolvers, and caches
 // nothing.
 //
-// Entry points: [Run], [Lookup], [LookupAt], [CheckPort], [HostServers].
+// Entry points: [Run], [Lookup], [LookupAt], [CheckPort], [HostServers]. The plugin and the commands that configure the
+// host's resolver share [HostAddress], [IsPrivate] and [IsProbeName].
 package resolver

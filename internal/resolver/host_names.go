@@ -26,11 +26,12 @@ func IsPrivate(name string) bool {
 
 var probePattern = regexp.MustCompile(`^weft-probe-[0-9a-f]{8}\.`)
 
-// IsProbeName reports whether a name is one of NewProbeName. weft's DNS server for the host answers it with
-// the server's own address.
+// IsProbeName reports whether a name comes from [NewProbeName]. weft's DNS server for the host answers such a name
+// with its own address.
 func IsProbeName(name string) bool { return probePattern.MatchString(name) }
 
-// NewProbeName returns a name below a domain that is in no cache.
+// NewProbeName returns a random name below a domain, which no cache has. Looking it up shows whether the host's resolver
+// forwards that domain to weft.
 func NewProbeName(domain string) string {
 	return fmt.Sprintf("weft-probe-%08x.%s", rand.Uint32(), domain)
 }

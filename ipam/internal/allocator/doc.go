@@ -1,4 +1,4 @@
-// Package allocator is the allocator of one pool. It tracks which addresses are taken (allocated), which are bound to a
+// Package allocator chooses the addresses of one pool. It tracks which are taken (allocated), which are bound to a
 // name, which are in quarantine, which wait for their endpoint, and which is next.
 //
 // It does no I/O, reads no clock, and has no lock: times are arguments, and the owner of a [Book]

@@ -32,7 +32,7 @@ type TablePool struct {
 	Gateway netip.Addr        `json:",omitzero"` // the gateway, which stays as long as the pool exists once it is set
 	By      string            `json:",omitempty"`
 	Hosts   map[string]Member // the hosts that have the pool, by host ID
-	// Options and Reserved apply on all hosts; see package networks.
+	// Options and Reserved apply on all hosts; see package poolconfig.
 	Options  map[string]string `json:",omitempty"`
 	Reserved map[string]string `json:",omitempty"`
 }

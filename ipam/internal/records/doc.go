@@ -1,5 +1,4 @@
-// Package records keeps the records of this host's pools, of their addresses, and of the names that
-// keep an address.
+// Package records stores this host's pools, their addresses, and the names that keep an address.
 //
 // It does not know what the records mean. The caller can add writes of its own to the same transaction.
 //

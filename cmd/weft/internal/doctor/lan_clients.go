@@ -3,11 +3,9 @@ package doctor
 import (
 	"slices"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
-	"github.com/weftnet/weft/driver/status"
 )
 
 // checkDropsThatNameParent reports the rules that keep VPN clients or virtual machines off a LAN by the name of its
@@ -19,7 +17,7 @@ func checkDropsThatNameParent(f Facts) (list []health.Finding) {
 	var reported []string
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
-			for _, client := range LANClients(f.Host.Links, n) {
+			for _, client := range rulediff.LANClients(f.Host.Links, n) {
 				rule, command := f.firewall.BypassedDrop(client)
 				if rule == "" || slices.Contains(reported, rule) {
 					continue
@@ -34,23 +32,4 @@ func checkDropsThatNameParent(f Facts) (list []health.Finding) {
 		}
 	}
 	return list
-}
-
-// LANClients returns a VPN client or virtual machine for each link and IP family by which a network's host access can
-// be used.
-func LANClients(links []hostinfo.Link, n status.Network) (clients []rulediff.LANClient) {
-	if n.Options["host_access"] != "true" {
-		return nil
-	}
-	for _, l := range hostinfo.GuestLinks(links) {
-		for _, subnet := range n.Subnets {
-			for _, own := range l.Addrs {
-				if l.Name == n.Link || own.Addr().Is4() != subnet.Pool.Addr().Is4() || own.Addr().IsLinkLocalUnicast() {
-					continue
-				}
-				clients = append(clients, rulediff.LANClient{Link: l.Name, Subnet: own, Container: subnet.Pool.Addr().Next(), Parent: n.Link})
-			}
-		}
-	}
-	return clients
 }

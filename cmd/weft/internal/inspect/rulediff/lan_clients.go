@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
 )
 
@@ -18,6 +20,25 @@ type LANClient struct {
 	Subnet    netip.Prefix // the host's address on that link
 	Container netip.Addr
 	Parent    string // the host's card on the container's LAN
+}
+
+// LANClients returns a VPN client or virtual machine for each link and IP family by which a network's host access can
+// be used.
+func LANClients(links []hostinfo.Link, n status.Network) (clients []LANClient) {
+	if n.Options["host_access"] != "true" {
+		return nil
+	}
+	for _, l := range hostinfo.GuestLinks(links) {
+		for _, subnet := range n.Subnets {
+			for _, own := range l.Addrs {
+				if l.Name == n.Link || own.Addr().Is4() != subnet.Pool.Addr().Is4() || own.Addr().IsLinkLocalUnicast() {
+					continue
+				}
+				clients = append(clients, LANClient{Link: l.Name, Subnet: own, Container: subnet.Pool.Addr().Next(), Parent: n.Link})
+			}
+		}
+	}
+	return clients
 }
 
 // Admission says what a [LANClient] needs to pass the policy DROP of FORWARD.

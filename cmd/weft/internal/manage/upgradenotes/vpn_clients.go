@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 )
 
@@ -13,7 +12,7 @@ import (
 // let them pass the policy of FORWARD, or its own forwarding guard.
 func findClientsOfLANContainers(f Facts) (notes []string) {
 	for _, n := range f.Status.Networks {
-		for _, client := range doctor.LANClients(f.Links, n) {
+		for _, client := range rulediff.LANClients(f.Links, n) {
 			note := f.noteForLANClient(client)
 			if note != "" && !slices.Contains(notes, note) {
 				notes = append(notes, note)
