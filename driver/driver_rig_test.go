@@ -346,7 +346,7 @@ func (r *rig) synced() {
 	}
 	r.d.mu.Lock()
 	for _, n := range r.d.networks {
-		want[record.NetworkKey(n.rec.ID)] = text(n.asStoredLocked(n.rec))
+		want[record.NetworkKey(n.rec.ID)] = text(n.rec)
 		if n.antispoof != "" {
 			want[antispoofPrefix+n.rec.ID] = string(n.antispoof)
 		}

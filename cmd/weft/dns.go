@@ -117,11 +117,7 @@ func checkLookups(ctx context.Context, h hostdns.Host, domains []string, pluginL
 		defer stop()
 	}
 	for _, domain := range domains {
-		err := h.CheckLookup(ctx, domain)
-		if errors.Is(err, hostdns.ErrNoProbeNames) {
-			return fmt.Sprintf("not checked: %v; try getent hosts CONTAINER.%s\n", err, domain), nil
-		}
-		if err != nil {
+		if err := h.CheckLookup(ctx, domain); err != nil {
 			return "", err
 		}
 	}

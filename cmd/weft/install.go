@@ -33,7 +33,8 @@ To see only that, add --dry-run.
 
 Damaged files of the plugin are replaced. If the power fails before the command ends, repeat it.
 
-It refuses to replace a plugin that has a higher version number. To go back, use weft upgrade.
+It refuses to replace a plugin that has a higher version number, or one below 1.2.0 while containers
+run on its networks. See docs/upgrade.md.
 
 A first installation takes three settings from Docker, unless you give them: POOLS from
 default-address-pools, HOST_BINDING from the host_binding_ipv4 in default-network-opts, and

@@ -119,7 +119,7 @@ func run(ctx context.Context, args []string, p program) int {
 		started = true
 		return p.enterRootlessDocker(ctx, c, args)
 	}
-	root.SetArgs(normalizeFlags(root, args))
+	root.SetArgs(args)
 	root.SetIn(p.in)
 	root.SetOut(p.dataOut()) // Cobra prints the scripts for completion there too.
 	root.SetErr(p.err)

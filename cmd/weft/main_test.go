@@ -40,7 +40,7 @@ func TestCommandsValidateArgumentsAndPrintUsage(t *testing.T) {
 		{"version", 0, "weft " + release.Version + " (commit " + commit + ", go1", ""},
 		{"--version", 0, "weft " + release.Version + " (commit " + commit + ", go1", ""},
 		{"version --json", 0, `{"Version":"` + release.Version + `","Commit":"` + commit + `","Go":"go1`, ""},
-		{"version -json", 0, `{"Version":"` + release.Version + `"`, ""},
+		{"version -json", 2, "", "-json"},
 		{"version now", 2, "", "version now: wrong number of arguments; write weft version"},
 		{"network update lan host_access=false", 2, "", "write -o host_access=false"},
 		{"version --yaml", 2, "", "yaml"},

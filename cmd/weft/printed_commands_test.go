@@ -237,7 +237,7 @@ var placeholder = regexp.MustCompile(`^[A-Z]+$|[$` + filledIn + `]`)
 
 // parse does what cobra does before it runs a command.
 func (l commandLine) parse(args []string, forUser bool) error {
-	c, rest, _ := l.root.Find(normalizeFlags(l.root, args)) // An unknown subcommand stays in rest.
+	c, rest, _ := l.root.Find(args) // An unknown subcommand stays in rest.
 	c.InitDefaultHelpFlag()
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	flags.AddFlagSet(c.Flags())

@@ -28,10 +28,13 @@ const startTimeout = 2 * time.Minute
 func (p program) upgrade() *cobra.Command {
 	c := &cobra.Command{
 		Use: "upgrade DIRECTORY", Short: "Replace the plugin with an unpacked bundle, and keep records and settings", Args: argCount(1, 1),
-		Long: `Replace the plugin with the later or earlier version in an unpacked bundle, grant the permissions that it asks for,
+		Long: `Replace the plugin with the version in an unpacked bundle, grant the permissions that it asks for,
 and enable it. Records and settings stay, and running containers keep their traffic. If that version does not start,
 or you press Ctrl-C, the earlier one runs again, and the exit code is 1. If the command is killed, repeat it. The
-manual, man pages and completion that weft install has added become the bundle's. The command weft is not replaced.`,
+manual, man pages and completion that weft install has added become the bundle's. The command weft is not replaced.
+
+It refuses a plugin below 1.2.0 while containers run on its networks. An earlier version may not work with the records
+of a later one. To go back, restore a backup: see docs/upgrade.md.`,
 	}
 	pluginName := p.pluginFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -50,7 +53,9 @@ manual, man pages and completion that weft install has added become the bundle's
 		} else if err != nil {
 			return err
 		}
-		if err := install.CheckFormerGroups(c.Context(), settings.AdminSocket(plugin), args[0]); err != nil {
+		host := p.settingsHost(client, steps.Runner{Out: p.err})
+		in := install.Installation{Host: host, Name: name, Bundle: args[0]}
+		if err := in.CheckLiveUpgrade(c.Context(), plugin); err != nil {
 			return err
 		}
 		signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // a lost terminal or pipe must not leave the plugin disabled
@@ -58,8 +63,6 @@ manual, man pages and completion that weft install has added become the bundle's
 		works := func(ctx context.Context) error {
 			return s.await(ctx, settings.AdminSocket(plugin))
 		}
-		host := p.settingsHost(client, steps.Runner{Out: p.err})
-		in := install.Installation{Host: host, Name: name, Bundle: args[0]}
 		in.PrintUpgradeNotes(c.Context(), plugin)
 		finish := host.WatchRestart(c.Context(), plugin)
 		err = upgrade.Run(c.Context(), plugin, args[0], works, host.Warn)

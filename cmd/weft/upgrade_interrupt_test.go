@@ -88,6 +88,10 @@ func (h *pluginHost) serveEngine(w http.ResponseWriter, r *http.Request) {
 	time.Sleep(20 * time.Millisecond) // The delay exceeds the command's shutdown timeout.
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if strings.HasSuffix(r.URL.Path, "/networks") || strings.HasSuffix(r.URL.Path, "/containers/json") {
+		_, _ = fmt.Fprint(w, "[]")
+		return
+	}
 	switch path.Base(r.URL.Path) {
 	case "privileges":
 		_, _ = fmt.Fprint(w, "[{}]")

@@ -4,11 +4,6 @@ import "fmt"
 
 // The sets that enforce policies, with the fields of Element that they use. Each rule element concerns one
 // container: it allows or denies traffic from or to a class.
-//
-// Release 7c6e892 uses the set names outside and frame_station for different subnets. Release 0ed34a03 does the same
-// with zone and frame_zone, if a deny rule has an address range. When these releases replace the tables, they keep the
-// elements of the sets that they know. Reusing those names would put overlapping subnets into one set, and these
-// releases would not start after a downgrade.
 const (
 	// Sets of the table inet weft, for packets that the host routes, sends or receives.
 	SetPoliced Set = "policed"     // Link is a bridge whose network has a policy

@@ -43,14 +43,14 @@ func Items(t *testing.T, kind string) []string {
 }
 
 // Stored fails the test for each field of a kind in stored.txt that v lacks; v is a record or a message to other hosts.
-// It also fails for a new field that is written even when empty: a host may be downgraded to an earlier release, which
-// refuses records with unknown fields.
+// It also fails for a new field that is written even when empty: after a failed upgrade, the earlier release runs again,
+// and it refuses records with unknown fields.
 func Stored(t *testing.T, kind string, v any) {
 	t.Helper()
 	have := Fields(t, v)
 	refused := newRequiredFields(items(t, stored, kind), have)
 	for _, f := range refused {
-		t.Errorf("%s: %s is new, and written even if it is empty: no host could go back to an earlier release; "+
+		t.Errorf("%s: %s is new, and written even if it is empty: a failed upgrade could not return to the earlier release; "+
 			"tag it with omitempty or omitzero", kind, nameOf(f))
 	}
 	checkNoneMissing(t, stored, kind, without(have, refused))

@@ -40,7 +40,7 @@ func (r record) batch() (store.Batch, error) {
 	return b, err
 }
 
-// loadStatic marks the static addresses of the loaded Stocks. It drops what an earlier release has released meanwhile.
+// loadStatic marks the static addresses of the loaded Stocks.
 func (h *Client) loadStatic(ctx context.Context) error {
 	records := map[string]staticRecord{}
 	err := h.Disk.Each(ctx, staticKeys, func(r store.Record) error {
@@ -59,12 +59,6 @@ func (h *Client) loadStatic(ctx context.Context) error {
 				st.editGrant(a, func(g *grant) { g.static = !g.Back })
 			}
 		})
-		delete(records, key)
-	}
-	for key := range records {
-		if err := h.Disk.Delete(ctx, key); err != nil {
-			return err
-		}
 	}
 	return nil
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
-	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
@@ -55,8 +54,6 @@ type Command struct {
 	EngineConfig    engine.Config
 	EngineConfigErr error
 	Warn            func(line string)
-
-	olderPlugin bool // olderPlugin means that the plugin does not know the option follow_router.
 }
 
 // Run creates the network, unless it exists as requested.
@@ -97,9 +94,7 @@ func (c Command) createOrConfirm(ctx context.Context, r Request) error {
 
 // run runs the steps that create a network. A real run leaves the checks to the plugin, which may be newer.
 func (c Command) run(ctx context.Context, n network, list ...steps.Step) error {
-	if !c.olderPlugin { // The first attempt has warned.
-		c.warnOfOldKernel(n)
-	}
+	c.warnOfOldKernel(n)
 	if err := c.Runner.Run(ctx, list...); err != nil || !c.Runner.DryRun {
 		return err
 	}
@@ -118,10 +113,8 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	if err != nil {
 		return err
 	}
-	if !c.olderPlugin { // The first attempt has warned.
-		c.warnOfHostBinding(n)
-		c.warnOfHypervisor(n)
-	}
+	c.warnOfHostBinding(n)
+	c.warnOfHypervisor(n)
 	// The plugin requires an answer from a DHCP server only if it gets no subnet, but `docker run --ip` needs one.
 	list := []steps.Step{c.createStep(n)}
 	hasSubnet := len(n.subnets) > 0
@@ -133,15 +126,7 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	case r.leavesSubnetOpen():
 		list = []steps.Step{c.probeThroughPlugin(n), c.createStep(n)}
 	}
-	err = c.run(ctx, n, list...)
-	if err != nil && !c.olderPlugin && strings.Contains(err.Error(), `option "`+record.OptionFollowRouter) {
-		if n.ipv6 { // It would wait for DHCPv6 leases of the placeholders.
-			return fmt.Errorf("--ipv6: plugin %s is older than this command; upgrade it, or leave --ipv6 out", c.Driver)
-		}
-		c.olderPlugin = true
-		return c.createLAN(ctx, r)
-	}
-	if err != nil {
+	if err := c.run(ctx, n, list...); err != nil {
 		return l.adviseRange(n, err)
 	}
 	if c.Runner.DryRun {

@@ -109,21 +109,6 @@ func TestDHCPServerMustAnswer(t *testing.T) {
 	expect(t, c, Flags{LAN: true}, "^error: no DHCP server answered on br0", "--range 192.168.1.192-192.168.1.223")
 }
 
-func TestOlderPluginGetsOnlyWhatItKnows(t *testing.T) {
-	c := testCommand()
-	c.Docker = func(args ...string) steps.Step {
-		line := steps.Line("docker", args...)
-		return steps.Step{Line: line, Do: func(context.Context) error {
-			if strings.Contains(line, "follow_router") {
-				return fmt.Errorf("unknown option %q", "follow_router")
-			}
-			return nil
-		}}
-	}
-	expect(t, c, Flags{LAN: true}, "Created blue")
-	expect(t, c, Flags{LAN: true, IPv6: true}, "error: --ipv6: plugin weft:latest is older")
-}
-
 func TestMacvlanWarnsOfFilteringHypervisor(t *testing.T) {
 	for _, tc := range []struct{ vendor, mode, want string }{
 		{"VMware, Inc.", "macvlan", "forged transmits in the port group, or use -o mode=ipvlan"},

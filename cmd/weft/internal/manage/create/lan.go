@@ -121,9 +121,7 @@ func (c Command) planLAN(r Request) (network, lan, error) {
 	}
 	if n.subnets[0].Contains(l.router) && !n.gateway.IsValid() {
 		n.gateway = l.router
-		if !c.olderPlugin {
-			setDefault(n.options, record.OptionFollowRouter, "true")
-		}
+		setDefault(n.options, record.OptionFollowRouter, "true")
 	}
 	return n, l, cmp.Or(n.checkGateway(), l.checkRange(n))
 }

@@ -16,9 +16,6 @@ import (
 	"github.com/weftnet/weft/internal/supervise"
 )
 
-// ErrNoProbeNames means that the plugin answers, but is of a release without probe names.
-var ErrNoProbeNames = errors.New("the plugin is older than this command")
-
 // CheckLookup looks up a name below a domain as the host's programs do. It returns an error unless weft's answer
 // arrives.
 func (h Host) CheckLookup(ctx context.Context, domain string) error {
@@ -35,8 +32,6 @@ func (h Host) CheckLookup(ctx context.Context, domain string) error {
 		}
 		err = queryServer(ctx, server, name)
 		switch {
-		case errors.Is(err, ErrNoProbeNames):
-			return err
 		case time.Now().Before(deadline):
 		case err != nil:
 			return fmt.Errorf("%s: weft does not answer at %s; let the firewall accept that on lo, and run weft doctor", domain, server)
@@ -61,7 +56,7 @@ func getent(ctx context.Context, name string) (string, error) {
 func queryServer(ctx context.Context, server netip.AddrPort, name string) error {
 	list, err := resolver.LookupAt(ctx, server, name)
 	if err == nil && !slices.Contains(list, server.Addr()) {
-		return ErrNoProbeNames
+		return fmt.Errorf("%s has the addresses %v", name, list)
 	}
 	return err
 }

@@ -52,6 +52,6 @@ func (in Installation) refuseDowngrade(installedConfig, bundleConfig []byte) err
 	if !isNewer(installed, bundled) {
 		return nil
 	}
-	return fmt.Errorf("plugin %s: version %s is newer than this bundle (%s); use the command of %[2]s, or to go back, read docs/upgrade.md and type: %[4]s",
-		in.Name, installed, cmp.Or(bundled, "no number"), in.upgradeLine())
+	return fmt.Errorf("plugin %s: version %s is newer than this bundle (%s); use the command of %[2]s, or to go back, restore a backup: docs/upgrade.md",
+		in.Name, installed, cmp.Or(bundled, "no number"))
 }

@@ -104,6 +104,9 @@ func (in Installation) replacePlugin(ctx context.Context, plugin *engine.Managed
 	if err := in.refuseDowngrade(plugin.Config, config); err != nil {
 		return nil, err
 	}
+	if err := in.CheckLiveUpgrade(ctx, plugin); err != nil {
+		return nil, err
+	}
 	if _, err := in.Host.Check(plugin, nil); err != nil {
 		return nil, fmt.Errorf("first correct the installed plugin with %s: %w", steps.Line(filepath.Join(in.Bundle, "weft"), "set"), err)
 	}

@@ -1,21 +1,12 @@
 package pin
 
 import (
-	"context"
-	"errors"
 	"net/netip"
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
-
-func TestOlderPluginIsRefusedBeforePlan(t *testing.T) {
-	o := hostWithScript(t)
-	o.Send = func(context.Context, ipam.Order) error { return errors.New(`unknown operation "unpin"`) }
-	wantTexts(t, transcript(t.Context(), t, o, "", webJSON), "refused: the plugin is older", "weft install")
-}
 
 func TestUndoNamesPinWithoutContainer(t *testing.T) {
 	o := hostWithScript(t)

@@ -20,7 +20,6 @@ import (
 	"github.com/weftnet/weft/internal/safefile"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/poolstatus"
-	"github.com/weftnet/weft/ipam/space"
 )
 
 // firstWithNames is the first version of Docker that tells the plugin which container an address is for.
@@ -122,9 +121,6 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if err := p.checkPlugin(ctx); err != nil {
-		return err
-	}
 	if err := p.planProjects(ctx); err != nil {
 		return err
 	}
@@ -135,18 +131,6 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 		p.noteClosingPorts(j)
 	}
 	return nil
-}
-
-// checkPlugin refuses a plugin without pins, if there is work for it. It unpins no address, which changes nothing.
-func (p *Plan) checkPlugin(ctx context.Context) error {
-	if len(p.jobs) == 0 {
-		return nil
-	}
-	err := p.options.Send(ctx, ipam.Order{Do: "unpin", Space: space.Local})
-	if err != nil && strings.Contains(err.Error(), "unknown operation") {
-		return fmt.Errorf("the plugin is older than this command, and cannot pin addresses; to upgrade it, type: %sweft install", p.options.Sudo)
-	}
-	return err
 }
 
 // planProjects plans the jobs of Compose projects, and leaves out those whose files are unavailable.
