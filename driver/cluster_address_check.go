@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/swarm"
 )
 
@@ -24,7 +25,7 @@ func (d *Driver) checkOtherHostsLocked(n *network, e record.Endpoint) error {
 	}
 	for _, a := range e.Addrs {
 		if a.Addr() == n.rec.Host.Addr(record.FamilyOf(a.Addr())) {
-			return fmt.Errorf("address %s is this host's own on the network (`weft expose`); choose another", a.Addr())
+			return fmt.Errorf("address %s is this host's own on the network (`weft expose`); "+errtext.ChooseAnother, a.Addr())
 		}
 		if s, _ := n.rec.Subnet(a.Addr()); s.Shared() {
 			continue
@@ -36,7 +37,8 @@ func (d *Driver) checkOtherHostsLocked(n *network, e record.Endpoint) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if host, ok := d.remoteMACHolderLocked(n, e); ok {
-		return fmt.Errorf("MAC address %s is in use on host %s; stop that container, or choose another --mac-address (Compose: mac_address)", e.MAC, host)
+		return fmt.Errorf("MAC address %s is in use on host %s; stop that container, or "+
+			errtext.ChooseAnother+" --mac-address (Compose: mac_address)", e.MAC, host)
 	}
 	return nil
 }
@@ -58,5 +60,5 @@ func (d *Driver) remoteMACHolderLocked(n *network, e record.Endpoint) (host stri
 }
 
 func inUseOnHostError(host string, a netip.Addr) error {
-	return fmt.Errorf("address %s is in use on host %s; stop that container, or choose another address", a, host)
+	return fmt.Errorf("address %s is in use on host %s; stop that container, or "+errtext.ChooseAnother+" address", a, host)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 )
 
 // checkServiceLocked rejects a service address that the endpoint cannot have, and an endpoint whose own address belongs
@@ -31,7 +32,7 @@ func (d *Driver) checkServiceLocked(n *network, e record.Endpoint) error {
 			return fmt.Errorf("service address %s is the container's own; create the network with an --ip-range that does not have it", a)
 		}
 		if a == s.Gateway.Addr() {
-			return fmt.Errorf("service address %s is the gateway's; choose another", a)
+			return fmt.Errorf("service address %s is the gateway's; "+errtext.ChooseAnother, a)
 		}
 		if host, ok := d.cluster.Holder(n.rec, a); ok {
 			return inUseOnHostError(host, a)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 )
 
 // inUseErrorLocked returns the error for an address of rec that another endpoint has.
@@ -19,11 +20,11 @@ func inUseErrorLocked(e *endpoint, rec record.Endpoint) error {
 	}
 	if rec.MAC != (datapath.MAC{}) && e.rec.MAC == rec.MAC && !e.rec.Shares(rec) {
 		return fmt.Errorf("MAC address %s is in use: endpoint %s of network %s has it; "+
-			"choose another --mac-address (Compose: mac_address), or stop its container, which `docker network inspect %[3]s` names",
+			errtext.ChooseAnother+" --mac-address (Compose: mac_address), or stop its container, which `docker network inspect %[3]s` names",
 			rec.MAC, record.Short(e.rec.ID), record.Short(e.rec.Network))
 	}
 	return fmt.Errorf("address %s is in use: endpoint %s of network %s has it; "+
-		"choose another, or remove its container, which `docker network inspect %[3]s` names",
+		errtext.ChooseAnother+", or remove its container, which `docker network inspect %[3]s` names",
 		e.rec.Addresses(), record.Short(e.rec.ID), record.Short(e.rec.Network))
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/internal/swarm"
 )
@@ -128,9 +129,9 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	holder, taken, err := d.sendProbe(ctx, n, datapath.Probe{Link: link, Addr: a, Due: due, Leaseholder: d.leaseState(rec, a).MAC})
 	if taken {
 		if name := d.ownAddress(ctx, a); name != "" {
-			return fmt.Errorf("address %s is this host's own, on %s; choose another", a, name)
+			return fmt.Errorf("address %s is this host's own, on %s; "+errtext.ChooseAnother, a, name)
 		}
-		err = fmt.Errorf("address %s: used on the LAN by %s (%s); choose another, or give that device another", a, holder, link)
+		err = fmt.Errorf("address %s: used on the LAN by %s (%s); "+errtext.ChooseAnother+", or give that device another", a, holder, link)
 		return probehint.InUseError{MAC: holder, Err: err}
 	}
 	if ctx.Err() != nil {

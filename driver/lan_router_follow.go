@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 )
 
 // routerSearchTime limits the ARP requests for the old and the new router.
@@ -211,7 +212,7 @@ func (n *network) hasLaterGatewayLocked(a netip.Addr) bool {
 }
 
 func gatewayAddressError(a netip.Addr) error {
-	return fmt.Errorf("address %s is the gateway's; choose another", a)
+	return fmt.Errorf("address %s is the gateway's; "+errtext.ChooseAnother, a)
 }
 
 // describeRoutersLocked adds the gateways that are in use to the status of a network and its endpoints.

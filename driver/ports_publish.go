@@ -12,8 +12,8 @@ import (
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/plugin"
-	"github.com/weftnet/weft/internal/remedy"
 )
 
 // releasePorts frees ports that no record contains, and returns cause joined with any further error.
@@ -44,7 +44,7 @@ func (n *network) adviseOnTakenPort(err error) error {
 	if n.traits.LAN == "" || !errors.Is(err, datapath.ErrPortTaken) {
 		return err
 	}
-	return fmt.Errorf("%s, because it answers at its own address; remove -p (Compose: ports), or else resolve this: %w", remedy.NeedsNoPorts, err)
+	return fmt.Errorf("%s, because it answers at its own address; remove -p (Compose: ports), or else resolve this: %w", errtext.NeedsNoPorts, err)
 }
 
 // publishPortsLocked publishes a container's ports on the endpoint that now has the container's default route.

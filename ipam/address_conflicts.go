@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/probehint"
 )
 
@@ -30,9 +31,9 @@ func (i *IPAM) checkConflict(ctx context.Context, p *pool, r addressRequest, a n
 	case err != nil:
 		i.log.WithField("pool", id.Prefix.String()).WithError(err).Debug("probing the LAN failed")
 	case taken && i.owns(ctx, link, a):
-		return fmt.Errorf("address %s is this host's own, on %s; choose another", a, link)
+		return fmt.Errorf("address %s is this host's own, on %s; "+errtext.ChooseAnother, a, link)
 	case taken:
-		return fmt.Errorf("address %s is in use on the LAN: %s answers for it on %s; choose another", a, device, link)
+		return fmt.Errorf("address %s is in use on the LAN: %s answers for it on %s; "+errtext.ChooseAnother, a, device, link)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/clock"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/ipam/internal/allocator"
@@ -100,9 +101,9 @@ func (p *pool) markExplicit(r addressRequest, shared, checkedSwarm bool) (explic
 
 // refuseLocked returns the error for a requested address that this host knows to be taken; p.mu is held.
 func (p *pool) refuseLocked(r addressRequest) error {
-	why := "is in use"
+	why := errtext.InUse
 	if p.IsGateway(r.want) {
-		why = "is in use by the gateway"
+		why = errtext.InUse + " by the gateway"
 	}
 	if h, ok := p.claims.Other(r.want); ok {
 		why = (&etcdclaims.HeldError{Held: h}).Error()
@@ -121,7 +122,7 @@ func (p *pool) takenErrorLocked(r addressRequest, why string) error {
 		free = "next free is " + a.String()
 	}
 	if p.DHCP() != "" { // only the server knows which addresses are free
-		free = "choose another"
+		free = errtext.ChooseAnother
 	}
 	return takenError{fmt.Errorf("address %s of pool %s %s: %s; %d of %s used", r.want, p.Prefix, why, free, p.Len(), p.Size())}
 }

@@ -11,6 +11,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
@@ -200,17 +201,18 @@ func (lan *lanRecords) addHolders(p *pool, q *leaseRequest) {
 		otherName := q.name != "" && q.name != pin.Name && p.At(a).Name == pin.Name
 		if a != q.rules.Fixed() || otherName {
 			lan.OfOthers[a] = true
-			lan.denials[a] = fmt.Errorf("address %s of pool %s is pinned for %s; choose another, or run `weft address forget %[1]s`", a, p.Prefix, pin.Name)
+			lan.denials[a] = fmt.Errorf("address %s of pool %s is pinned for %s; "+
+				errtext.ChooseAnother+", or run `weft address forget %[1]s`", a, p.Prefix, pin.Name)
 		}
 	}
 	switch a := q.rules.Fixed(); {
 	case p.IsGateway(a):
 		lan.InUse[a] = true
-		lan.denials[a] = fmt.Errorf("address %s is the gateway of pool %s; choose another", a, p.Prefix)
+		lan.denials[a] = fmt.Errorf("address %s is the gateway of pool %s; "+errtext.ChooseAnother, a, p.Prefix)
 	case p != q.pool && p.Prefix.Contains(a) && p.Taken(a) && p.leases.At(a) == nil && p.busy[a] == nil:
 		// A static address has no lease. The request's own pool refuses it when it is assigned.
 		lan.InUse[a] = true
-		lan.denials[a] = fmt.Errorf("address %s of pool %s is in use in another network on %s; choose another", a, p.Prefix, p.DHCP())
+		lan.denials[a] = fmt.Errorf("address %s of pool %s is in use in another network on %s; "+errtext.ChooseAnother, a, p.Prefix, p.DHCP())
 	}
 	for _, l := range p.leases.All() {
 		if a := l.Lease.Address.Addr(); p.busy[a] == nil && !lan.OfOthers[a] { // a busy address may be about to be free
@@ -227,7 +229,8 @@ type inUseError struct {
 }
 
 func (e inUseError) Error() string {
-	return fmt.Sprintf("address %s of pool %s: %s has it; choose another, or remove that container first", e.lease.Lease.Address.Addr(), e.pool, e.lease.Who())
+	return fmt.Sprintf("address %s of pool %s: %s has it; "+
+		errtext.ChooseAnother+", or remove that container first", e.lease.Lease.Address.Addr(), e.pool, e.lease.Who())
 }
 
 // idleAmong returns the idle leases that a step names.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/space"
@@ -167,7 +168,8 @@ func (p *pool) unbindIfFree(a netip.Addr) (lost []allocator.Binding, free bool) 
 }
 
 func (p *pool) reservedError(a netip.Addr, owner string) error {
-	return fmt.Errorf("address %s of pool %s is reserved for %s; choose another, or run `weft address forget %s`", a, p.Prefix, owner, owner)
+	return fmt.Errorf("address %s of pool %s is reserved for %s; "+
+		errtext.ChooseAnother+", or run `weft address forget %s`", a, p.Prefix, owner, owner)
 }
 
 // bind binds a name to an address, which is taken, and ends its quarantine. If the write fails, the binding is lost at

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/internal/allocator"
@@ -46,7 +47,7 @@ func (s addressServer) allocate(ctx context.Context, p *pool, r addressRequest) 
 			return a, false, fmt.Errorf("gateway %s of pool %s: the address server has %s; set the same --gateway, or none", r.want, p.Prefix, gateway)
 		}
 	} else if r.want.IsValid() && r.want == gateway {
-		return a, false, fmt.Errorf("address %s is the gateway of pool %s; choose another", gateway, p.Prefix)
+		return a, false, fmt.Errorf("address %s is the gateway of pool %s; "+errtext.ChooseAnother, gateway, p.Prefix)
 	}
 	defer p.prefetched.Changed()
 	callCtx, cancel := withResponseMargin(ctx) // leave time to record an address that was bound to a name

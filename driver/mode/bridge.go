@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 )
 
 // Bridge is the Backend of -o mode=bridge: veth pairs in a Linux bridge, either created by weft or
@@ -92,7 +93,7 @@ func checkEgress(n *record.Network) error {
 		"host_firewall":                                     o.HostFirewall,
 	} {
 		if given {
-			return fmt.Errorf("option %s: has no effect with egress=%s; remove it, or use egress=driver", name, o.Egress)
+			return fmt.Errorf("%s has no effect with egress=%s; remove it, or use egress=driver", errtext.Option(name), o.Egress)
 		}
 	}
 	return nil

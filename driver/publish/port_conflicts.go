@@ -7,6 +7,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -21,7 +22,8 @@ func overlap(a, b record.Mapping) bool {
 func CheckSavedPorts(requested, saved []record.Mapping, owner string) error {
 	for _, m := range requested {
 		if i := slices.IndexFunc(saved, func(o record.Mapping) bool { return overlap(m, o) }); i >= 0 {
-			return fmt.Errorf("publish %s: the host port is remembered for %s; choose another, or run weft unpublish %[2]s %s first", m, owner, saved[i])
+			return fmt.Errorf("publish %s: the host port is remembered for %s; "+
+				errtext.ChooseAnother+", or run weft unpublish %[2]s %s first", m, owner, saved[i])
 		}
 	}
 	return nil
@@ -33,12 +35,12 @@ func CheckOwn(requested []record.Mapping, open []record.PublishedPort) error {
 	for i, m := range requested {
 		for _, o := range requested[:i] {
 			if o != m && overlap(m, o) {
-				return fmt.Errorf("publish %s: %s asks for the same host port; choose another for one of them", m, o)
+				return fmt.Errorf("publish %s: %s asks for the same host port; "+errtext.ChooseAnother+" for one of them", m, o)
 			}
 		}
 		for _, p := range open {
 			if o := mappingOf(p); overlap(m, o) && m.HostPort-m.Port != o.HostPort-o.Port {
-				return fmt.Errorf("publish %s: the container has this host port already, as %s; choose another", m, o)
+				return fmt.Errorf("publish %s: the container has this host port already, as %s; "+errtext.ChooseAnother, m, o)
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
@@ -259,7 +260,7 @@ func (s *settings) apply(mode, key, value string, typed bool) error {
 		return nil
 	}
 	if err := parse(s, value); err != nil {
-		return fmt.Errorf("option %s: %w", key, explained(value, err))
+		return fmt.Errorf("%s %w", errtext.Option(key), explained(value, err))
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/remedy"
 )
 
@@ -159,7 +160,7 @@ func (n *Network) Check(t mode.Traits, f datapath.LinkFacts, exists bool) {
 		n.Warning = fmt.Sprintf("parent %s does not exist", n.Link)
 		n.Remedy = fmt.Sprintf("plug in or create %s, or create the network again with another -o parent=", n.Link)
 	case t.LooseFilter && f.Strict:
-		n.Warning = fmt.Sprintf("parent %s: strict rp_filter drops the containers' packets to the host", n.Link)
+		n.Warning = fmt.Sprintf("parent %s: %s drops the containers' packets to the host", n.Link, errtext.StrictRPFilter)
 		n.Remedy = remedy.LoosenFilter(n.Link)
 	case !f.Up:
 		n.Warning = fmt.Sprintf("parent %s is down", n.Link)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/clock"
+	"github.com/weftnet/weft/internal/errtext"
 )
 
 // serverReply is a parsed reply of a DHCP server.
@@ -168,7 +169,7 @@ func (x *exchange) timeoutError() error {
 	if x.ctx.Err() != nil && !errors.Is(context.Cause(x.ctx), context.DeadlineExceeded) {
 		return fmt.Errorf("DHCP on %s: %w", x.link, x.ctx.Err())
 	}
-	advice := "check that there is one on its LAN with addresses left, and that no firewall or switch blocks DHCP on this port"
+	advice := errtext.CheckThat + "there is one on its LAN with addresses left, and that no firewall or switch blocks DHCP on this port"
 	if x.ignored != "" {
 		advice = "ignored " + x.ignored
 	}

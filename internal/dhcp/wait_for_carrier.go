@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -63,7 +64,7 @@ func usable(fd int, link string) (int, error) {
 	case flags&unix.IFF_UP == 0:
 		return 0, notYet("the link is down; set it up")
 	case flags&unix.IFF_RUNNING == 0:
-		return 0, notYet("the link has no carrier; check the cable, or a bridge's ports")
+		return 0, notYet("the link " + errtext.NoCarrier + "; check the cable, or a bridge's ports")
 	}
 	return int(req.Uint32()), nil
 }

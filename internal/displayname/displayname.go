@@ -12,11 +12,12 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
 // reference matches the phrases that Replace can name.
-var reference = regexp.MustCompile(`\b(?:(?:network|endpoint) [0-9a-f]{12}|published for \S+:\d+)\b`)
+var reference = regexp.MustCompile(`\b(?:(?:network|endpoint) [0-9a-f]{12}|` + errtext.PublishedFor + `\S+:\d+)\b`)
 
 // Needed reports whether a text refers to a network or a container without its name.
 func Needed(text string) bool { return reference.MatchString(text) }
@@ -65,10 +66,10 @@ func (t *Table) Replace(text string) string {
 		if named, ok := t.phrases[phrase]; ok {
 			return named
 		}
-		to, err := netip.ParseAddrPort(strings.TrimPrefix(phrase, "published for "))
+		to, err := netip.ParseAddrPort(strings.TrimPrefix(phrase, errtext.PublishedFor))
 		if err != nil || t.holders[to.Addr()] == "" {
 			return phrase
 		}
-		return "published for container " + t.holders[to.Addr()] + " at " + to.String()
+		return errtext.PublishedFor + "container " + t.holders[to.Addr()] + " at " + to.String()
 	})
 }

@@ -7,9 +7,6 @@ import (
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// NeedsNoPorts begins the error about a LAN container whose host port is taken.
-const NeedsNoPorts = "a LAN container needs no -p"
-
 // SetOption returns the plugin's advice to give a network options, which must need no quotes. The plugin knows neither
 // the network's name nor whether Compose owns it, so the advice covers both.
 func SetOption(networkID string, options ...string) string {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -278,7 +279,7 @@ func (b *Table) noteLocked(l *Lease, got dhcp.Lease, err error) {
 		l.Took(got)
 		b.countLocked(Counts{Extended: 1})
 	case l.refused:
-		l.LastError, l.Next = "refused: "+err.Error(), now.Add(l.least())
+		l.LastError, l.Next = errtext.LeaseRefused+err.Error(), now.Add(l.least())
 		l.withdraw()
 		l.lost = true
 		b.countLocked(Counts{Refused: 1})

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/ipamapi"
 )
 
@@ -67,7 +68,7 @@ func (c *Cloud) createPort(ctx context.Context, q ipamapi.Request, at subnetRef)
 	if q.Address.IsValid() {
 		// Refuse the gateway's address, which Neutron would allocate as long as no router has it.
 		if s, err := c.subnet(ctx, at.subnet); err != nil || s.Gateway == q.Address {
-			return port{}, cmp.Or(err, server.Refuse("address %s is the gateway of %s; choose another", q.Address, s.CIDR))
+			return port{}, cmp.Or(err, server.Refuse("address %s is the gateway of %s; "+errtext.ChooseAnother, q.Address, s.CIDR))
 		}
 		ip["ip_address"] = q.Address
 	}

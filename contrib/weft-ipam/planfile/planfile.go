@@ -16,6 +16,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/ipamapi"
 )
 
@@ -151,7 +152,7 @@ func (p *File) Take(_ context.Context, q ipamapi.Request) (ipamapi.Answer, error
 			}
 		}
 		if r, reserved := n.reservedRangeOf(q.Address); reserved {
-			return server.Refuse("address %s is not free in %s: the plan excludes %s; choose another", q.Address, n.Subnet, r)
+			return server.Refuse("address %s is not free in %s: the plan excludes %s; "+errtext.ChooseAnother, q.Address, n.Subnet, r)
 		}
 		if x := n.Addresses[q.Address]; x != nil && x.Host != "" {
 			return server.HeldError{Address: q.Address, Host: x.Host, HostName: n.hostNames[x.Host]}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/ipamapi"
 )
 
@@ -145,10 +146,11 @@ func (h *handovers) take(ctx context.Context, q ipamapi.Request) (ipamapi.Answer
 		other.wanted[q.Address] = &handover{asked: time.Now()}
 	case w != nil && !w.decided.IsZero() && w.decided.Before(began): // the backend may have missed a later release
 		delete(other.wanted, q.Address)
-		return a, fmt.Errorf("%w for a container; choose another, or remove that container and run `weft address forget %s` there", held, q.Address)
+		return a, fmt.Errorf("%w for a container; "+
+			errtext.ChooseAnother+", or remove that container and run `weft address forget %s` there", held, q.Address)
 	}
 	if time.Since(other.polled) > pollTimeout {
-		return a, fmt.Errorf("%w, and cannot be asked for it; choose another, or try again when a current weft runs there", held)
+		return a, fmt.Errorf("%w, and cannot be asked for it; "+errtext.ChooseAnother+", or try again when a current weft runs there", held)
 	}
-	return a, pendingError{fmt.Errorf("%w, and has not yet confirmed that it is spare; try again, or choose another", held)}
+	return a, pendingError{fmt.Errorf("%w, and has not yet confirmed that it is spare; try again, or "+errtext.ChooseAnother, held)}
 }

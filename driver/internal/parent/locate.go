@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 )
 
 // HostLinks looks up the host's links. Links may omit their addresses.
@@ -126,7 +127,7 @@ func missing(ctx context.Context, h HostLinks, name string) (Location, error) {
 	at.Remedy = fmt.Sprintf("plug in or create %s; if it was renamed, run (before Linux 6.2, while it is down): ip link set NEW name %[1]s, "+
 		"or create the network again with another -o parent=", name)
 	if taken {
-		at.Cause += ", and another card of this host has its name"
+		at.Cause = errtext.ParentNameTaken(name)
 		at.Remedy = "plug in the missing card, or create the network again to use the other"
 	}
 	return at, err

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/slaac"
 	"github.com/weftnet/weft/internal/store"
@@ -73,7 +74,7 @@ func endpointAddresses(n record.Network, t mode.Traits, in *wire.EndpointInterfa
 		if p.Addr() == s.Gateway.Addr() && t.LAN != "" {
 			// Other IPAM drivers do not call CheckFree, so they may assign the address of the router that weft found.
 			return nil, fmt.Errorf("address %s is the gateway's; "+
-				"choose another, or if an IPAM chose it, add --gateway %s or an --ip-range without it", p.Addr(), p.Addr())
+				errtext.ChooseAnother+", or if an IPAM chose it, add --gateway %s or an --ip-range without it", p.Addr(), p.Addr())
 		}
 	}
 	return addrs, nil

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 )
 
 // Reserve implements Kernel.Reserve.
@@ -186,7 +187,7 @@ func (s *Sockets) bindLocked(ctx context.Context, p hostPort, both bool) (*held,
 		if err := s.conflictLocked(p); err != nil {
 			return nil, err
 		}
-		text := fmt.Sprintf("%s is in use by another program; stop it, or choose another host port", p)
+		text := fmt.Sprintf("%s is in use by another program; stop it, or "+errtext.ChooseAnotherHostPort, p)
 		if p.addr.Addr().IsUnspecified() { // the other program may use only one address, like a resolver at 127.0.0.53
 			text += fmt.Sprintf("; or if it listens at some addresses only, publish at another one of this host: -p ADDRESS:%d:PORT", p.addr.Port())
 		}

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 )
 
 // maxPortTries limits how many ephemeral ports are tried to find one that is free on every address of a request.
@@ -350,7 +351,7 @@ func (s *Sockets) conflictLocked(p hostPort) error {
 
 func takenBy(p hostPort, h *held) string {
 	if h.to.IsValid() {
-		return fmt.Sprintf("%s is already published for %s; stop that container, or choose another host port", p, h.to)
+		return fmt.Sprintf("%s is already "+errtext.PublishedFor+"%s; stop that container, or "+errtext.ChooseAnotherHostPort, p, h.to)
 	}
 	return fmt.Sprintf("%s is being published for another container", p)
 }

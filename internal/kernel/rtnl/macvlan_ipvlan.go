@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 )
 
 // modes maps option values to the kernel's numbers: enum macvlan_mode, and IPVLAN_MODE_* of
@@ -131,7 +132,7 @@ func refusedChild(c datapath.Child, err error) error {
 		return fmt.Errorf("parent %s: this kernel has no %s; %s", c.Parent, c.Kind, moduleAdvice(c.Kind))
 	case errors.Is(err, unix.EBUSY):
 		return fmt.Errorf("parent %s is in use in another way, by a bridge, a bond, or sub-interfaces of another kind than %s; "+
-			"choose another parent", c.Parent, c.Kind)
+			errtext.ChooseAnother+" parent", c.Parent, c.Kind)
 	case errors.Is(err, unix.EINVAL) && c.Kind == kindMacvlan && c.MTU > 0:
 		return fmt.Errorf("parent %s takes no macvlan with MTU %d: its own MTU is smaller, "+
 			"or a container has a sub-interface of mode passthru, which must be alone on it; "+

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/kernel/rtsock"
 )
 
@@ -128,10 +129,10 @@ func (l *Links) newVXLAN(want Link, v datapath.VXLAN) error {
 		return nil
 	case errors.Is(err, unix.EEXIST): // the name was free, so the VNI is taken
 		return fmt.Errorf("create vxlan %s: this host has another VXLAN device with VNI %d on UDP port %d, "+
-			"perhaps in another network namespace; choose another vni or port", v.Name, v.VNI, v.Port)
+			"perhaps in another network namespace; "+errtext.ChooseAnother+" vni or port", v.Name, v.VNI, v.Port)
 	case errors.Is(err, unix.EADDRINUSE):
 		return fmt.Errorf("create vxlan %s: UDP port %d is in use by another program, or by a VXLAN device that cannot share it; "+
-			"choose another port", v.Name, v.Port)
+			errtext.ChooseAnother+" port", v.Name, v.Port)
 	case l.existing(v.Master) != nil:
 		return fmt.Errorf("create vxlan %s: %w", v.Name, l.existing(v.Master))
 	case errors.Is(err, unix.EOPNOTSUPP):

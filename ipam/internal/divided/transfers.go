@@ -13,6 +13,7 @@ import (
 
 	"go4.org/netipx"
 
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/blocks"
@@ -188,7 +189,7 @@ func (l *Ledger) askOwnersLocked(ctx context.Context, q request, got func(blocks
 			withoutMap[id] = true
 		}
 		if a.Refused == refusedAuxiliary {
-			return fmt.Errorf("host %s %w; choose another address", m.Name(id), ErrAuxiliary)
+			return fmt.Errorf("host %s %w; "+errtext.ChooseAnother+" address", m.Name(id), ErrAuxiliary)
 		}
 		if a.Refused == refusedFull {
 			full[id] = m.Of(id)
@@ -209,9 +210,9 @@ func (l *Ledger) askOwnersLocked(ctx context.Context, q request, got func(blocks
 	case unreachable:
 		return fmt.Errorf("host %s; %w", strings.Join(refused, ", host "), ErrUnreachable)
 	case q.Want.IsValid() && len(l.state().Map.Blocks)+2 > maxSingles: // a single address can cut a block in three
-		remedy = "choose another address, or create the network on this host again, with an --ip-range around those that its containers request"
+		remedy = errtext.ChooseAnother + " address, or create the network on this host again, with an --ip-range around those that its containers request"
 	case q.Want.IsValid():
-		remedy = "choose another address"
+		remedy = errtext.ChooseAnother + " address"
 	case len(absent) > 0:
 		remedy = fmt.Sprintf("start host %s, or, if it will never return, run `weft address takeover %s`",
 			strings.Join(absent, " or "), strings.Join(absent, " "))

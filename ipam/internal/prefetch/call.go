@@ -20,6 +20,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/terminal"
@@ -114,7 +115,8 @@ func (h *Client) call(ctx context.Context, v *server, name string, q ipamapi.Req
 		case errors.As(err, &dial) && dial.Net == "unix": // the original error has the socket's path inside the plugin, which users do not know
 			err = fmt.Errorf("%s in weft's state directory: %w", name, dial.Err)
 		case errors.As(err, new(x509.UnknownAuthorityError)):
-			err = fmt.Errorf("its certificate is from an unknown authority; write its CA's certificate to servers/%s.crt in weft's state directory", name)
+			err = fmt.Errorf("its certificate is from an %s; write its CA's certificate%s.crt in weft's state directory",
+				errtext.UnknownAuthority, errtext.ToServerFile+name)
 		}
 		return a, unreachableError{v.errorf("does not answer: %s", sanitize(err.Error())), !connected.Load()}
 	}
@@ -146,7 +148,7 @@ func (h *Client) transport(url string) (t *http.Transport, base, secret string, 
 	text, err := input.ReadFile(filepath.Join(h.Dir, file+".token"))
 	secret = strings.TrimSpace(string(text))
 	if err != nil || secret == "" || strings.ContainsFunc(secret, unicode.IsControl) {
-		return t, "", "", fmt.Errorf("no token; write it, as one line of ASCII, to %s.token in weft's state directory", file)
+		return t, "", "", fmt.Errorf("no token; write it, as one line of ASCII,%s.token in weft's state directory", errtext.ToServerFile+name)
 	}
 	if text, err = input.ReadFile(filepath.Join(h.Dir, file+".crt")); !errors.Is(err, fs.ErrNotExist) {
 		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -104,7 +105,7 @@ func checkUnread(f Facts) (list []health.Finding) {
 		switch {
 		case strings.Contains(why, "not permitted"), strings.Contains(strings.ToLower(why), "permission denied"):
 			finding.Do = "run this as root on the host, not in a container"
-		case strings.Contains(why, "has no carrier"):
+		case strings.Contains(why, errtext.NoCarrier):
 			finding.Do = "connect that interface, and run `weft doctor` again"
 		}
 		list = append(list, finding)

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/errtext"
 )
 
 // dhcpProbeClient requests offers and accepts none. Its identity is constant, so a server sets aside at most one
@@ -51,7 +52,7 @@ func findDHCPServers(ctx context.Context, h hoststatus.Host) (map[string][]dhcp.
 // namesOtherCard reports whether a parent is missing, and its name leads to another segment.
 func namesOtherCard(h hoststatus.Host, link string) bool {
 	return slices.ContainsFunc(h.Networks, func(n status.Network) bool {
-		return strings.HasPrefix(n.Warning, "parent "+link+" does not exist, and another card")
+		return strings.HasPrefix(n.Warning, errtext.ParentNameTaken(link))
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -184,9 +185,9 @@ func (f Facts) startAdvice(c engine.Container) string {
 	}
 	const portIsFree = "once the host's port is free: "
 	switch message := stopped.State.Error; {
-	case strings.Contains(message, remedy.NeedsNoPorts):
+	case strings.Contains(message, errtext.NeedsNoPorts):
 		return "create it again without -p (Compose: ports), which a LAN container does not need; or, " + portIsFree + command
-	case strings.Contains(message, "choose another host port"):
+	case strings.Contains(message, errtext.ChooseAnotherHostPort):
 		return portIsFree + command
 	case !f.causedByWeft(message): // The user may have given the container up.
 		return ifWanted + command
@@ -197,7 +198,8 @@ func (f Facts) startAdvice(c engine.Container) string {
 	if endpoint, address, refused := refusedAddress(stopped); refused {
 		return otherAddressAdvice(c.Name, endpoint, address, command)
 	}
-	if strings.Contains(stopped.State.Error, "choose another") { // The same start would fail again.
+	// weft has refused a MAC address, a port or another of the container's settings, and would refuse it again.
+	if strings.Contains(stopped.State.Error, errtext.ChooseAnother) {
 		return ifWanted + command
 	}
 	return command
@@ -208,10 +210,10 @@ func (f Facts) startAdvice(c engine.Container) string {
 func refusedAddress(c engine.Container) (without engine.Endpoint, address string, refused bool) {
 	isNamed := func(address string) bool {
 		return address != "" && slices.ContainsFunc([]string{" ", ": "}, func(next string) bool {
-			return strings.Contains(c.State.Error, "address "+address+next)
+			return strings.Contains(c.State.Error, " "+address+next)
 		})
 	}
-	if !strings.Contains(c.State.Error, "choose another") && !strings.Contains(c.State.Error, " is in use") {
+	if !strings.Contains(c.State.Error, errtext.ChooseAnother) && !strings.Contains(c.State.Error, errtext.InUse) {
 		return without, "", false
 	}
 	for _, e := range c.Endpoints {

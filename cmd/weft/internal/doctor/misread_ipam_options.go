@@ -2,9 +2,9 @@ package doctor
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
@@ -91,7 +91,7 @@ func leaseMisreads(p Plugin) (list []health.Finding) {
 				continue
 			}
 			for _, err := range options.EndpointMisreads(map[string]string{"client_id": l.ClientIDText}) {
-				finding := health.MisreadOption.Of("address "+l.Address.String(), "%s", strings.TrimPrefix(err.Error(), "endpoint "))
+				finding := health.MisreadOption.Of("address "+l.Address.String(), "option client_id: %v", errors.Unwrap(err))
 				list = append(list, finding.Doing("correct the option where it is set; the DHCP server may then assign another address"))
 			}
 		}

@@ -68,19 +68,22 @@ func (sc Scope) matchedBy(containers []engine.Container, network string, r hostr
 	return strings.Join(services, " and ")
 }
 
+// stopsMatching stands between a lost rule and its network in a line of a plan.
+const stopsMatching = "` stops matching "
+
 // SameChange reports whether two lines of plans announce the same change. Whom the line of a lost rule names depends on
 // the containers that run.
 func SameChange(a, b string) bool {
 	_, causeA, _ := strings.Cut(a, ", because ")
 	_, causeB, _ := strings.Cut(b, ", because ")
-	if strings.Contains(causeA, "` stops matching ") {
+	if strings.Contains(causeA, stopsMatching) {
 		return causeA == causeB && Opens.Begins(a) == Opens.Begins(b)
 	}
 	return a == b
 }
 
 func lostRuleSubject(rule, network string) string {
-	return fmt.Sprintf("the rule `%s` stops matching %s", rule, network)
+	return "the rule `" + rule + stopsMatching + network
 }
 
 // matchRemedy returns what keeps the rule's match number i working, or "" if the move does not affect it.

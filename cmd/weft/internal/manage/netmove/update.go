@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/handover"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/ipam/options"
@@ -69,7 +70,7 @@ func (p *Plan) readUpdate(ctx context.Context) error {
 // endsWarning reports whether a network's warning is due to one of the options that change.
 func endsWarning(changed []string, warning string) bool {
 	option, _, _ := strings.Cut(warning, "=")
-	if strings.Contains(warning, "strict rp_filter") {
+	if strings.Contains(warning, errtext.StrictRPFilter) {
 		option = "host_access"
 	}
 	return slices.Contains(changed, option)
@@ -120,7 +121,7 @@ func (p *Plan) applyChanges() error {
 	if err := p.move.Changes.checkMode(from); err != nil {
 		return err
 	}
-	if strings.Contains(err.Error(), "option host_firewall:") { // The plugin's default may have set it.
+	if strings.Contains(err.Error(), errtext.Option(record.OptionHostFirewall)) { // The plugin's default may have set it.
 		return fmt.Errorf("%w; -o host_firewall= removes it", err)
 	}
 	return err

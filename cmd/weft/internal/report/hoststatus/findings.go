@@ -10,6 +10,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
@@ -200,7 +201,7 @@ func serverFindings(p poolstatus.Pool) (list []health.Finding) {
 	}
 	if p.Server.Warning != "" {
 		f := health.ServerFailing.Of("pool "+p.Pool, "%s", p.Server.Warning).About(p.Pool)
-		if strings.Contains(f.Detail, " to servers/") { // the token or the certificate is at fault, not the server
+		if strings.Contains(f.Detail, errtext.ToServerFile) { // the token or the certificate is at fault, not the server
 			f.Do = "write that file; if it is missing, `weft doctor` shows the command"
 		}
 		list = append(list, f)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
@@ -15,11 +16,11 @@ func leaseFinding(p poolstatus.Pool, l leases.LeaseStatus) health.Finding {
 	if l.Name != "" {
 		subject += " of " + l.Name
 	}
-	cause, _, _ := strings.Cut(l.LastError, ": check that ") // The finding has its own advice.
+	cause, _, _ := strings.Cut(l.LastError, ": "+errtext.CheckThat) // The finding has its own advice.
 	if !l.Refused {
 		return health.LeaseFailing.Of(subject, "%s", cause).About(l.Address.String())
 	}
-	f := health.LeaseRefused.Of(subject, "%s", strings.TrimPrefix(cause, "refused: ")).About(l.Address.String())
+	f := health.LeaseRefused.Of(subject, "%s", strings.TrimPrefix(cause, errtext.LeaseRefused)).About(l.Address.String())
 	reserved := slices.ContainsFunc(p.Names, func(n poolstatus.Name) bool { return n.Reserved && n.Address == l.Address })
 	if l.Explicit || reserved {
 		f = f.Doing("the address is fixed: reserve it at the router for %s, or choose another; then: docker restart CONTAINER", l.MAC)

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
@@ -38,7 +39,7 @@ func Of(networks []status.Network, pools []poolstatus.Pool) *Needs {
 	}
 	for _, pool := range pools {
 		if s := pool.Server; s != nil {
-			n.addServer(s.URL, strings.Contains(s.Warning, "unknown authority"))
+			n.addServer(s.URL, strings.Contains(s.Warning, errtext.UnknownAuthority))
 		}
 	}
 	return n
