@@ -139,26 +139,6 @@ func TestBigTCPReachesContainerWithRateLimit(t *testing.T) {
 	sendBulk(t, free.ns, limited.ns, limited.v6)
 }
 
-// TestContainerOfEarlierReleaseReceivesBigTCP checks that a veth pair without BIG TCP needs no repair, and that it
-// receives large packets whole after the plugin's start.
-func TestContainerOfEarlierReleaseReceivesBigTCP(t *testing.T) {
-	t.Parallel()
-	h := newBridgeHost(t, netnstest.Enter(t), "1", map[string]any{"com.docker.network.internal": "true"})
-	earlier := h.startContainer(ep1, 2, nil)
-	// A limit of up to 64 KiB applies to both IP families.
-	runIP(t, "link", "set", record.HostEnd(ep1), "gso_max_size", "65536")
-	earlier.ns.Exec("ip", "link", "set", "eth0", "gso_max_size", "65536")
-	h.idle("the loss of BIG TCP")
-	h.restart()
-	if lines := h.d.drift.Repaired; len(lines) > 0 {
-		t.Errorf("the start repaired %q", lines)
-	}
-	later := h.startContainer(ep2, 3, nil)
-	wantBigTCP(t, later.ns, earlier.ns, earlier.v4)
-	wantBigTCP(t, later.ns, earlier.ns, earlier.v6)
-	sendBulk(t, earlier.ns, later.ns, later.v4)
-}
-
 func TestBigTCPIsOnOnlyIfPacketsStayOnBridge(t *testing.T) {
 	for _, c := range []struct {
 		bridgeCase

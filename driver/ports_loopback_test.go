@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
 
@@ -103,27 +102,4 @@ func TestPublishCommandServesLoopbackBesideRoutedNetwork(t *testing.T) {
 	if got := r.directPorts(); len(got) > 0 {
 		t.Errorf("open %q", got)
 	}
-}
-
-func TestUpgradeClosesAddedLoopbackPortOnRoutedNetwork(t *testing.T) {
-	r := newRig(t)
-	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", "{"+routedIPv4+"}"))
-	r.startOn(net1, ep1, "10.1.0.2/24", binding(6, 82, "", 0, 0))
-	r.mustAdd("8080:80 81")
-	// An earlier release stored and opened 127.0.0.1:8080:80 in the same way as 8080:80.
-	err := r.d.withEndpoint(net1, ep1, func(_ *network, e *endpoint) error {
-		rec := e.rec
-		rec.Added = slices.Clone(rec.Added)
-		i := slices.IndexFunc(rec.Added, func(m record.Mapping) bool { return m.Port == 80 })
-		rec.Added[i].HostIP = netip.MustParseAddr("127.0.0.1")
-		return r.d.saveEndpointLocked(t.Context(), e, rec)
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	r.restart()
-	if got, want := r.directPorts(), []string{"10.1.0.2:81", "10.1.0.2:82"}; !slices.Equal(got, want) {
-		t.Errorf("open %q, want %q", got, want)
-	}
-	r.idle()
 }

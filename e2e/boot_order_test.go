@@ -4,18 +4,13 @@ package e2e
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
-
-// releaseWithoutCutOff is a release that does nothing about containers with addresses of another host.
-const releaseWithoutCutOff = "8b09e6bb"
 
 // bootCluster has two hosts that joined by a token. The second one has the servers, and boots first.
 type bootCluster struct {
@@ -108,9 +103,6 @@ func TestHostsBootInAnyOrder(t *testing.T) {
 	c.wantClosed(t, "db", c.one.Address(t, "client", "closed"))
 	c.two.CheckIdle(t)
 
-	if harness.Nightly(t.Name() + ": the takeover by an earlier release") {
-		c.downgradeFirst(t, releaseWithoutCutOff)
-	}
 	c.returnAfterTakeover(t)
 	for _, s := range c.servers {
 		c.wantCutOff(t, s)
@@ -131,16 +123,6 @@ func (c *bootCluster) wantClosed(t *testing.T, server, address string) {
 	if err == nil && strings.Contains(out, `"client"`) {
 		t.Errorf("%s reaches %s against the policy: %s", server, address, out)
 	}
-}
-
-// downgradeFirst gives the first host the program of an earlier release.
-func (c *bootCluster) downgradeFirst(t *testing.T, release string) {
-	t.Helper()
-	program := filepath.Join(releasetest.Bundle(t, release), "rootfs", "weft")
-	c.one.Must(t, "plugin", "disable", "-f", c.one.Plugin)
-	c.one.Net(t, "cp", "--remove-destination", program, filepath.Join(filepath.Dir(c.one.State(t)), "rootfs"))
-	c.one.Must(t, "plugin", "enable", c.one.Plugin)
-	c.one.WaitPlugin(t)
 }
 
 // returnAfterTakeover cuts the second host's power, and gives the servers' addresses to containers of the first. The

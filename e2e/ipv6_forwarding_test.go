@@ -287,23 +287,3 @@ func TestIPv6ForwardingWithDockersNftablesBackend(t *testing.T) {
 
 // releaseWithFixedIPv6Guard is the last release that turns IPv6 forwarding on with a 1.
 const releaseWithFixedIPv6Guard = releasetest.SecondStable
-
-func TestIPv6ForwardingStaysGuardedThroughUpgradeAndDowngrade(t *testing.T) {
-	t.Parallel()
-	earlier := releasetest.Bundle(t, releaseWithFixedIPv6Guard)
-	h := newTransitHost(t, nil)
-	replacePluginFiles(t, h.Engine, earlier)
-	h.startWeb(t)
-	h.changeRelease(t, "upgrade", harness.Suite.Bundle, "1")
-	weftSays(t, h.Engine, "doctor", "sysctl -w net.ipv6.conf.all.forwarding=0")
-
-	h.Allow("forwarding", 1, 5, "the test follows doctor's advice")
-	h.setForwarding(t, "0")
-	h.CheckIdle(t)
-	h.wantWebReached(t)
-	h.changeRelease(t, "going back", earlier, "2")
-	h.changeRelease(t, "second upgrade", harness.Suite.Bundle, "2")
-	h.RemoveAll(t)
-	h.CheckClean(t)
-	h.wantNoTransit(t, "after the last container", "0")
-}

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
 
 // Both hosts lose power. The second one returns, and runs the database of the first.
@@ -65,13 +64,6 @@ func TestHostFromBackupYieldsNewAddressToItsOwner(t *testing.T) {
 	c.one.Run(t, "client", "--network", "blue")
 	c.runServer(t, "web", "blue")
 	c.returnFromBackup(t, "db", addressAfter(c.servers[0].address))
-
-	c.downgradeFirst(t, releasetest.SecondStable)
-	next := c.two.Address(t, "db", "blue")
-	if harness.Suite.Version.Major >= 29 { // The boot stops db. Only these engines let weft keep its address for it.
-		next = addressAfter(next)
-	}
-	c.returnFromBackup(t, "cache", next)
 }
 
 // returnFromBackup moves the second host's next address to the first. The second one then boots alone with its earlier

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
 
 // projectWithResolver has a server that other projects use at the host's port 8053.
@@ -71,42 +70,4 @@ func TestPublishedPortsServeContainersOnOtherBridges(t *testing.T) {
 		p.migrate(t, "--network shared --yes", "masquerade_bridges=true", "<nil>")
 		wantSourceAtHostPort(t, e, "client", "8054", e.PlaceOf(t, "resolver", "shared").Gateway)
 	})
-}
-
-// releaseWithDirectReplies is the last release that masqueraded no client between its bridges.
-const releaseWithDirectReplies = releasetest.SecondStable
-
-func TestUpgradeServesClientsOnSharedBridgeAndGoingBackKeepsNetworks(t *testing.T) {
-	t.Parallel()
-	harness.OnlyNightly(t, t.Name())
-	h := newInstallHost(t, nil)
-	e := h.Engine
-	upgrade := func(bundle string) {
-		t.Helper()
-		if out, err := runInstalled(e, "upgrade", bundle); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-	}
-	earlier := releasetest.Bundle(t, releaseWithDirectReplies)
-	e.Must(t, "plugin", "create", harness.PluginName, earlier)
-	e.Must(t, "plugin", "enable", harness.PluginName)
-	e.Net(t, "sysctl", "-ew", "net.bridge.bridge-nf-call-iptables=0")
-	e.WeftNetwork(t, "back")
-	e.WeftNetwork(t, "proxy", "-o", "deny=* -> * tcp 81")
-	e.Run(t, "app", "--network", "back", "-p", "8080:80")
-	e.Must(t, "network", "connect", "proxy", "app")
-	e.Run(t, "client", "--network", "proxy")
-	explainSays(t, e, "client", "host:8080", "does not reach", "on network proxy too", e.Address(t, "app", "proxy")+":80")
-
-	h.prints(t, "install", "+ weft upgrade")
-	wantSourceAtHostPort(t, e, "client", "8080", e.PlaceOf(t, "app", "back").Gateway)
-	e.WeftNetwork(t, "moved", "-o", "masquerade_bridges=true")
-	e.Run(t, "dns", "--network", "moved", "-p", "8053:80")
-
-	upgrade(earlier)
-	e.Must(t, "restart", "dns")
-	wantSourceAtHostPort(t, e, "client", "8053", e.Address(t, "client", "proxy"))
-
-	upgrade(harness.Suite.Bundle)
-	wantSourceAtHostPort(t, e, "client", "8053", e.PlaceOf(t, "dns", "moved").Gateway)
 }

@@ -11,12 +11,8 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
-
-// reregisteringRelease is the last release that registers with Docker at every start.
-const reregisteringRelease = "8b09e6bb"
 
 // restartHost is a host whose container web is on the networks a and b. The first by name has its published port.
 type restartHost struct {
@@ -133,33 +129,4 @@ func (h restartHost) checkWrongProof(t *testing.T) {
 	h.wantReport(t, "doctor", "weft set --restart", true)
 	h.restartBy(t, false, "set", "--restart")
 	h.WeftNetwork(t, "a")
-}
-
-func TestOnlyFirstUpgradeMakesDockerForgetContainers(t *testing.T) {
-	harness.OnlyNightly(t, "the way back to a release that always registers, and the upgrade from it")
-	t.Parallel()
-	earlier := releasetest.Bundle(t, reregisteringRelease)
-	h := newRestartHost(t)
-	h.restartBy(t, false, "upgrade", harness.Suite.Bundle)
-	h.change(t, "disconnect", "connect")
-
-	h.WeftNetwork(t, "admin", "-o", "policy=closed")
-	h.Run(t, "wiki", "--network", "admin", "-p", "8081:80")
-	h.Must(t, "network", "connect", "b", "wiki")
-	h.restartBy(t, h.forgets, "upgrade", earlier)
-	h.Must(t, "restart", "web")
-	// A host that has only ever run the earlier release has no proof.
-	if err := os.Remove(filepath.Join(h.State(t), "engine-registration")); err != nil {
-		t.Fatal(err)
-	}
-	h.restartBy(t, h.forgets, "upgrade", harness.Suite.Bundle)
-	h.change(t, "disconnect")
-	h.Must(t, "network", "disconnect", "admin", "wiki")
-	h.wantReport(t, "status", "docker restart wiki", h.forgets)
-
-	// The earlier release serves the moved port, and starts beside the record of the closed one.
-	h.restartBy(t, h.forgets, "upgrade", earlier)
-	h.Sees(t, h.LAN.Client, harness.Host4+":8080", harness.Client4)
-	h.restartBy(t, h.forgets, "upgrade", harness.Suite.Bundle)
-	h.wantReport(t, "status", "docker restart wiki", h.forgets)
 }

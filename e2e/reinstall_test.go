@@ -16,7 +16,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -56,17 +55,12 @@ func TestReinstalledPluginRestoresNetworks(t *testing.T) {
 	a.CheckClean(t)
 }
 
-// TestRestoreAfterFirstReleaseOrStaleBackup restores networks after the first release's plugin was removed, and after
-// the state was replaced by a copy that lacks a running container.
-func TestRestoreAfterFirstReleaseOrStaleBackup(t *testing.T) {
+// TestRestoreAfterStaleBackup restores networks after the state was replaced by a copy that lacks a running container.
+func TestRestoreAfterStaleBackup(t *testing.T) {
 	t.Parallel()
 	a := reinstallHost{Engine: harness.NewEngine(t, nil)}
-	if harness.Nightly(t.Name() + ": the first release") {
-		t.Run("of the first release", a.fromFirstRelease)
-	} else {
-		a.InstallPlugin(t)
-	}
-	t.Run("an older copy", a.olderCopy)
+	a.InstallPlugin(t)
+	a.olderCopy(t)
 	a.RemoveAll(t)
 	a.CheckClean(t)
 }
@@ -80,46 +74,10 @@ func (a reinstallHost) pingFromShared(t *testing.T) []string {
 	return []string{"exec", "sender", "busybox", "ping", "-c1", "-W100", "-I", shared, a.PlaceOf(t, "fixed", "net1").IPAddress}
 }
 
-// fromFirstRelease replaces a plugin of the first release, whose nftables tables have another layout. Published ports
-// must stay open until the networks are restored, and be open again afterwards. Source addresses must stay unchecked,
-// because one container uses an address that is not on record.
-func (a reinstallHost) fromFirstRelease(t *testing.T) {
-	harness.NeedPlugin(t)
-	a.Must(t, "plugin", "rm", harness.PluginName) // The engine's prepared data root already has the plugin installed.
-	a.Must(t, "plugin", "create", harness.PluginName, releasetest.Bundle(t, "0c4fd87"))
-	a.Must(t, "plugin", "enable", harness.PluginName)
-	a.WeftNetwork(t, "old", "--subnet", net2)
-	a.Run(t, "aa", "--network", "old", "--cap-add", "NET_ADMIN", "-p", "8081:80", "-p", "8054:53/udp", "-p", "8100-8103:9100-9103")
-	a.Run(t, "ab", "--network", "old")
-	a.Must(t, "exec", "aa", "busybox", "ip", "addr", "add", "10.202.0.99/24", "dev", "eth0")
-	ping := []string{"exec", "aa", "busybox", "ping", "-c1", "-W100", "-I", "10.202.0.99", a.PlaceOf(t, "ab", "old").IPAddress}
-	a.Must(t, ping...)
-	before := harness.StartFlow(t, a.LAN.Client, harness.Host4+":8054")
-	a.Must(t, "plugin", "rm", "-f", harness.PluginName)
-	a.InstallPlugin(t)
-	a.WaitPlugin(t)
-	a.Sees(t, a.LAN.Client, harness.Host4+":8081", harness.Client4)
-	during := harness.StartFlow(t, a.LAN.Client, harness.Host4+":8054")
-	before.CheckNoLoss(t)
-	if out, err := restoreNetworks(t, a.Engine); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	// Restoring the network replaces the first release's nftables tables, and the container's rules follow in a later
-	// transaction. How many datagrams are lost in between depends on the machine's speed, but the port must be open
-	// when the command ends.
-	harness.StartFlow(t, a.LAN.Client, harness.Host4+":8054").CheckNoLoss(t)
-	lost, outage := during.Lost(t)
-	harness.Note("first release replaced: %d datagrams to a published port were lost, up to %v in a row", lost, outage)
-	a.Sees(t, a.LAN.Client, harness.Host4+":8081", harness.Client4)
-	a.Must(t, ping...)
-	a.CheckAgrees(t)
-	a.Must(t, "rm", "-f", "aa", "ab")
-	a.Must(t, "network", "rm", "old")
-}
-
 // olderCopy rolls the state back to before a container started, so a second container gets the same address. The
 // docker commands that `weft network restore` suggests must resolve the conflict.
 func (a reinstallHost) olderCopy(t *testing.T) {
+	t.Helper()
 	a.WeftNetwork(t, "copied", "--subnet", net2)
 	a.Must(t, "plugin", "disable", "-f", harness.PluginName)
 	state, copied := a.State(t), filepath.Join(a.Dir, "copied")

@@ -6,14 +6,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -117,9 +115,8 @@ func clientProbe(t *testing.T, e *harness.Engine, args ...string) *exec.Cmd {
 	return c
 }
 
-// requireRequests opens 20 connections a second from each node until the test ends. The test fails if one has an error
-// that is not excused.
-func requireRequests(t *testing.T, nodes harness.Members, to string, excused ...string) {
+// requireRequests opens 20 connections a second from each node until the test ends. The test fails if one has an error.
+func requireRequests(t *testing.T, nodes harness.Members, to string) {
 	t.Helper()
 	for _, e := range nodes {
 		e.Finds(t, "client", to)
@@ -136,7 +133,7 @@ func requireRequests(t *testing.T, nodes harness.Members, to string, excused ...
 			}
 			t.Logf("connections from %s to %s: %v", e.Name, to, results)
 			for result, n := range results {
-				if result != "ok" && !slices.Contains(excused, result) {
+				if result != "ok" {
 					t.Errorf("%d connections from %s to %s: %s", n, e.Name, to, result)
 				}
 			}
@@ -208,27 +205,4 @@ func TestSwarmLosesNoRequestWhenTasksStop(t *testing.T) {
 		s.await(t, "web", 1, nil)
 	})
 	s.disband(t, "web", "fixed")
-}
-
-// A node of a release without connection draining serves and reaches services. Only its own clients lose requests.
-func TestSwarmDrainsBesideEarlierRelease(t *testing.T) {
-	harness.OnlyNightly(t, "a swarm of two releases")
-	t.Parallel()
-	bundle := releasetest.Bundle(t, "8b09e6bb")
-	nodes := newCurrentHosts(t)
-	earlier := nodes[2]
-	earlier.CreatePlugin(t)
-	earlier.Net(t, "cp", "-a", "--remove-destination", filepath.Join(bundle, "rootfs"), filepath.Dir(earlier.State(t)))
-	s := newDrainingSwarm(t, nodes)
-	s.create(t, "web", 2, "--network", "green", "--constraint", "node.hostname!=host3")
-	s.create(t, "steady", 1, "--network", "green", "--constraint", "node.hostname==host3")
-	t.Run("rolling update", func(t *testing.T) {
-		requireRequests(t, nodes, "steady")
-		requireRequests(t, nodes[:2], "web")
-		requireRequests(t, nodes[2:], "web", "refused", "reset")
-		s.update(t, "web", "stop-first")
-	})
-	earlier.Finds(t, "client", "web")
-	nodes.AwaitEntries(t, "green")
-	s.disband(t, "web", "steady")
 }

@@ -92,9 +92,6 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 		}}, change{"a bundle that does not start", first, func() { failsToUpgrade(t, e, `"/weft"`, `"/missing"`, "/missing") }},
 			change{"this version in a bundle again", release.Version, unpack})
 	}
-	if commit != releasetest.Last && commit != releasetest.ThirdStable {
-		allowRouteMoves(e, len(changes))
-	}
 	for _, c := range changes {
 		next := c.to
 		flows := map[string]*harness.Streamer{}

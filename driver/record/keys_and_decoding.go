@@ -32,7 +32,7 @@ func DecodeNetwork(r store.Record) (n Network, err error) {
 func DecodeEndpoint(r store.Record) (e Endpoint, err error) {
 	saved := struct {
 		*Endpoint
-		Near json.RawMessage // releases up to 0c4fd87 stored the subnets of the host's bridges in this field, which is now ignored
+		Near json.RawMessage // a stored record may have this field, which is ignored
 	}{Endpoint: &e}
 	if err = store.Decode(r.Key, r.Value, &saved); err == nil && EndpointKey(e.Network, e.ID) != r.Key {
 		err = fmt.Errorf("record %s is damaged: it is about endpoint %q of network %q", r.Key, e.ID, e.Network)

@@ -76,56 +76,9 @@ func (h *tokenHost) grants(method, body string) {
 	})
 }
 
-// TestForgetAndLeaveBesideEarlierRelease loses the host that made the token. Then a host leaves one of a release that
-// knows no departures, and that one is upgraded and goes back.
-func TestForgetAndLeaveBesideEarlierRelease(t *testing.T) {
-	t.Parallel()
-	earlier := releasetest.Build(t, "8b09e6bb")
-	lan := netnstest.Enter(t)
-	lan.Exec("sh", "-ec", "ip link add br0 type bridge; ip link set br0 up")
-	first, current, old := newTokenHost(t, lan, 1), newTokenHost(t, lan, 2), newTokenHost(t, lan, 3)
-	first.serve("first", earlier)
-	token := first.says("cluster token", "JOIN=")
-	current.serve("current", servetest.Program, token)
-	old.serve("old", earlier, token)
-	pool := func(space string, n int) string {
-		return fmt.Sprintf(`{"AddressSpace":"weft-local","Pool":"10.%d.0.0/24","Options":{"space":%q}}`, n, space)
-	}
-	for _, h := range []*tokenHost{first, current, old} {
-		h.grants("RequestPool", pool("blue", 44))
-	}
-
-	first.Kill()
-	current.says("cluster forget 192.0.2.1", "weft address takeover first --force")
-	current.says("address takeover first --force", "has taken over")
-	current.grants("RequestPool", pool("red", 45))
-
-	current.grants("ReleasePool", `{"PoolID":"blocks=red,10.45.0.0/24"}`)
-	current.grants("ReleasePool", `{"PoolID":"blocks=blue,10.44.0.0/24"}`)
-	current.says("cluster leave", "host old has not confirmed")
-	current.says("cluster leave", "Remove JOIN from /etc/default/weft")
-	old.says("cluster forget current", "has forgotten")
-	old.grants("RequestAddress", `{"PoolID":"blocks=blue,10.44.0.0/24","Address":"10.44.0.2"}`)
-
-	// A generated key is dropped too.
-	current.serve("current", servetest.Program)
-	generated := current.says("cluster token", "JOIN=")
-	current.says("cluster leave", "in no cluster")
-	current.serve("current", servetest.Program)
-	if current.says("cluster token", "JOIN=") == generated {
-		t.Error("the host has kept its key")
-	}
-
-	old.serve("old", servetest.Program, token)
-	old.says("cluster forget 192.0.2.1", "has forgotten")
-	old.grants("RequestPool", pool("green", 46))
-	old.serve("old", earlier, token)
-	old.grants("RequestAddress", `{"PoolID":"blocks=green,10.46.0.0/24"}`)
-}
-
 func TestHostGetsItsShareFromEarlierRelease(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, getShareFromRelease, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable)
+	releasetest.ForEach(t, getShareFromRelease, releasetest.Last, releasetest.ThirdStable)
 }
 
 func getShareFromRelease(t *testing.T, commit string) {

@@ -23,7 +23,6 @@ import (
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
-	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/store/etcdtest"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/releasetest"
@@ -39,8 +38,6 @@ type upgradedHost struct {
 	env     []string
 	blue    string // the pool's ID
 	settled int    // the number of containers started so far
-	// sendsNames makes address requests carry the container's name, as those of Docker 29 do.
-	sendsNames bool
 
 	mu    sync.Mutex
 	names map[string]string // container names, by endpoint ID
@@ -116,7 +113,7 @@ func (h *upgradedHost) fakeEngine() {
 
 var routedNet = servetest.HexID("routed")
 
-// addRoutedNetwork makes the host advertise a network without a tunnel, which earlier releases must ignore.
+// addRoutedNetwork makes the host advertise a network without a tunnel, which the other host lacks.
 func (h *upgradedHost) addRoutedNetwork() {
 	h.t.Helper()
 	h.Must(h.t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+routedNet+`","Options":{"com.docker.network.generic":{"mode":"routed"}},`+
@@ -138,13 +135,10 @@ type namedContainer struct {
 // settle runs a container with the given address, or with an automatic one for "".
 func (h *upgradedHost) settle(name, address string) namedContainer {
 	h.t.Helper()
-	var text, options string
-	if h.sendsNames {
-		options = fmt.Sprintf("%q:%q", plugin.OptionEndpointName, name)
-	}
+	var text string
 	// Retry until the previous host's release of the address has arrived.
 	waittest.Until(h.t, fmt.Sprintf("%s gets an address on host %d", name, h.n), func() bool {
-		_, m := h.Call(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":{%s}}`, h.blue, address, options))
+		_, m := h.Call(h.t, "IpamDriver.RequestAddress", fmt.Sprintf(`{"PoolID":%q,"Address":%q,"Options":{}}`, h.blue, address))
 		text, _ = m["Address"].(string)
 		return text != ""
 	})
@@ -285,9 +279,7 @@ func (x *twoReleases) agree(when string) {
 // host's downgrade.
 func TestHostsOfTwoReleasesInteroperate(t *testing.T) {
 	t.Parallel()
-	const withoutRoutedGroups = "345d24dc"
-	releasetest.ForEach(t, interoperate, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
-		releasetest.FirstStable, withoutRoutedGroups, releasetest.OldestInCluster)
+	releasetest.ForEach(t, interoperate, releasetest.Last, releasetest.ThirdStable)
 }
 
 func interoperate(t *testing.T, commit string) {

@@ -53,26 +53,3 @@ func TestRelayedPairGetsAdjacentPorts(t *testing.T) {
 		}
 	}
 }
-
-// A host of an older release forwards advertisements without their path information. The stripped copy must not replace
-// the complete one.
-func TestPathInformationSurvivesForwardingByOlderHost(t *testing.T) {
-	table := NewTable("self", time.Hour)
-	p := func(host string, key byte, ways Ways) Advertisement {
-		c := EncryptionPeer{Key: datapath.Key{key}, Endpoint: netip.MustParseAddrPort("192.0.2.1:7957")}
-		return Advertisement{
-			Host: host, VNI: 1, Version: 1, VTEP: c.Key.Addr(), Port: 4794,
-			Subnets: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}, Encryption: c, Ways: ways,
-		}
-	}
-	table.Set(p("self", 1, Ways{}))
-	lacks := Ways{Lacks: []uint64{1}}
-	for _, ways := range []Ways{{}, lacks, {}} {
-		if _, err := table.Merge(Report{Advertisement: p("other", 2, ways)}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if s := table.WireGuardPeers(); len(s) != 1 || !s[0].Ways.Same(lacks) {
-		t.Errorf("got %+v", s)
-	}
-}

@@ -101,27 +101,10 @@ func (t *Table) limitPolicy(p Advertisement) Advertisement {
 	return p
 }
 
-func (p Advertisement) hasGroups() bool {
-	return slices.ContainsFunc(p.Endpoints, func(e Endpoint) bool { return len(e.Groups) > 0 })
-}
-
-// lostPolicy reports whether p lacks the policy or the groups that o has. A host of an older release strips both when
-// it forwards an advertisement.
+// lostPolicy reports whether p lacks the policy that o has. A host forwards an advertisement without its policy if
+// [Table.limitPolicy] has dropped that.
 func (p Advertisement) lostPolicy(o Advertisement) bool {
-	return o.Policy != (Policy{}) && p.Policy == (Policy{}) || o.hasGroups() && !p.hasGroups()
-}
-
-// restorePolicy copies the policy and the groups of o into p, if p is the same version of the advertisement and a host
-// of an older release has stripped them.
-func (p Advertisement) restorePolicy(o Advertisement) Advertisement {
-	if !p.lostPolicy(o) || p.Version != o.Version || len(p.Endpoints) != len(o.Endpoints) {
-		return p
-	}
-	p.Policy, p.Endpoints = o.Policy, slices.Clone(p.Endpoints)
-	for i := range p.Endpoints {
-		p.Endpoints[i].Groups = o.Endpoints[i].Groups
-	}
-	return p
+	return o.Policy != (Policy{}) && p.Policy == (Policy{})
 }
 
 // groupsOf returns the groups of the endpoint with each address.

@@ -3,7 +3,6 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -22,8 +21,7 @@ func withPolicy(p Advertisement, set uint64, text string) Advertisement {
 	return p
 }
 
-// Hosts learn the policy groups of remote containers, also when a single container's groups change, and when a host of
-// an older release forwards the advertisement without groups.
+// Hosts learn the policy groups of remote containers, also when a single container's groups change.
 func TestViewTracksPolicyGroupsOfRemoteEndpoints(t *testing.T) {
 	table := tableAt("a", newClock())
 	table.Set(advertise(0, 1, grouped(1, "web")))
@@ -45,10 +43,6 @@ func TestViewTracksPolicyGroupsOfRemoteEndpoints(t *testing.T) {
 	has("at first", map[int][]string{1: {"web"}, 2: {"db", "web"}})
 	if _, ok := table.Changes(1); ok {
 		t.Fatal("changes of nothing")
-	}
-	lost := withVersion(advertise(1, 1, testEndpoint(2), testEndpoint(3)), 1)
-	if merge(t, table, lost, 0) {
-		t.Error("an advertisement without groups takes the place of the same with them")
 	}
 	merge(t, table, withVersion(advertise(1, 1, grouped(2, "db"), testEndpoint(3)), 2), 0)
 	has("after a change", map[int][]string{1: {"web"}, 2: {"db"}})
@@ -121,7 +115,7 @@ func TestDeltaOmitsUnchangedPolicy(t *testing.T) {
 	table := tableAt("a", newClock())
 	table.Set(advertise(0, 1))
 	table.Heard("b", "host-1")
-	merge(t, table, withVersion(advertise(1, 1, testEndpoint(1)), 1), 0) // a host of an older release has stripped the policy
+	merge(t, table, withVersion(advertise(1, 1, testEndpoint(1)), 1), 0) // a host at its memory limit has dropped the policy
 	if _, err := table.Merge(k); !OtherBase(err) {
 		t.Fatalf("a change of a policy that is not here: %v", err)
 	}
@@ -138,18 +132,15 @@ func TestDeltaOmitsUnchangedPolicy(t *testing.T) {
 	}
 }
 
-// A host of an older release returns this host's advertisement without policy and groups. That does not count as a
-// change.
+// A host at its memory limit for policies returns this host's advertisement without the policy. That does not count as
+// a change.
 func TestOwnAdvertisementEchoedWithoutPolicyIsNoChange(t *testing.T) {
 	table := tableAt("a", newClock())
 	table.Set(withPolicy(advertise(0, 1, grouped(1, "web")), 5, "text"))
 	mine, _ := table.Advertisement("a", 1)
 	back := mine
-	back.Policy, back.Endpoints = Policy{}, []Endpoint{{MAC: mac(1), Addrs: []netip.Addr{addr(1)}, Timestamp: 5}}
+	back.Policy = Policy{}
 	merge(t, table, back, 0)
-	if !slices.Equal(table.View(1).Groups[addr(1)], []string{"web"}) {
-		t.Error("the groups are lost")
-	}
 	if now, _ := table.Advertisement("a", 1); now.Version != mine.Version {
 		t.Error("the advertisement is sent again, for ever")
 	}

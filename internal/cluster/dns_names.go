@@ -26,12 +26,6 @@ func NamesOf(names []string) (list []string) {
 	return list
 }
 
-// hasNames reports whether any endpoint has a DNS name. A host of an older release strips names when it forwards an
-// advertisement.
-func (p Advertisement) hasNames() bool {
-	return slices.ContainsFunc(p.Endpoints, func(e Endpoint) bool { return len(e.Names) > 0 })
-}
-
 // isName reports whether DNS can carry a container's name: labels of 1 to 63 letters, digits, hyphens and underscores.
 func isName(name string) bool {
 	for label := range strings.SplitSeq(name, ".") {

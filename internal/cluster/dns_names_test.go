@@ -67,26 +67,3 @@ func TestNamesResolveToContainersOnReachableHosts(t *testing.T) {
 		t.Error("any text is a name")
 	}
 }
-
-// A host of an older release forwards advertisements without their DNS names. The stripped copy must not replace the
-// complete one.
-func TestDNSNamesSurviveForwardingByOlderHost(t *testing.T) {
-	table := NewTable("a", time.Minute)
-	p := Advertisement{
-		Host: "b", Name: "host2", VNI: 1, Version: 1, VTEP: netip.MustParseAddr("192.0.2.2"), MTU: 1450,
-		Endpoints: []Endpoint{{MAC: [6]byte{2, 1}, Addrs: []netip.Addr{netip.MustParseAddr("10.0.0.2")}, Timestamp: 1}},
-	}
-	table.Set(Advertisement{Host: "a", Name: "host1", VNI: 1, Version: 1, VTEP: netip.MustParseAddr("192.0.2.1"), MTU: 1450})
-	table.Heard(p.Host, p.Name)
-	whole := p
-	whole.Endpoints = slices.Clone(p.Endpoints)
-	whole.Endpoints[0].Names = []string{"web"}
-	for _, x := range []Advertisement{p, whole, p} {
-		if _, err := table.Merge(Report{Advertisement: x}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got := table.View(1).Named["web"]; len(got) != 1 {
-		t.Errorf("web leads to %v", got)
-	}
-}

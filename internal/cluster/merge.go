@@ -114,7 +114,7 @@ func (t *Table) merge(k Report, heard bool) (fresh bool, err error) {
 	}
 	// A stored version above the limit was accepted while the clock was wrong, and does not count as newer.
 	old, known := h.advertisements[p.VNI]
-	if known && old.Version <= until && (old.Version > p.Version || old.Version == p.Version && old.isAsCompleteAs(p)) {
+	if known && old.Version <= until && (old.Version > p.Version || old.Version == p.Version && !old.lostPolicy(p)) {
 		return false, nil
 	}
 	if err := t.checkLimits(h, p); err != nil {
@@ -140,15 +140,4 @@ func (t *Table) merge(k Report, heard bool) (fresh bool, err error) {
 	}
 	t.replaced(old, p, differenceOf(old.Endpoints, p.Endpoints), h)
 	return true, nil
-}
-
-// isAsCompleteAs reports whether p has every optional part that o, another copy of the same version, has. A host of an
-// older release forwards advertisements without their ranges, spaces, keys, path information, names and policy.
-func (p Advertisement) isAsCompleteAs(o Advertisement) bool {
-	return len(p.Ranges) >= len(o.Ranges) &&
-		len(p.Spaces) >= len(o.Spaces) &&
-		(p.Encryption != (EncryptionPeer{}) || o.Encryption == (EncryptionPeer{})) &&
-		(!p.Ways.Empty() || o.Ways.Empty()) &&
-		(p.hasNames() || !o.hasNames()) &&
-		!p.lostPolicy(o)
 }

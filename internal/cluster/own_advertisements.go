@@ -123,28 +123,9 @@ func (t *Table) Owned() []Own {
 func (t *Table) supersede(p Advertisement) {
 	o, ok := t.own[p.VNI]
 	old := o.Advertisement
-	if len(p.Ranges) == 0 { // a host of an older release sends the advertisement back without ranges, every 15 s
-		p.Ranges = old.Ranges
+	if p.Version == old.Version && p.lostPolicy(old) {
+		p.Policy = old.Policy
 	}
-	if len(p.Spaces) == 0 {
-		p.Spaces = old.Spaces
-	}
-	if p.Encryption == (EncryptionPeer{}) && p.VTEP == old.VTEP { // a host of an older release also strips the keys
-		p.Encryption = old.Encryption
-	}
-	if p.Ways.Empty() {
-		p.Ways = old.Ways
-	}
-	if len(p.Ways.Also)+len(p.Ways.Near) == 0 {
-		p.Ways.Also, p.Ways.Near = old.Ways.Also, old.Ways.Near
-	}
-	if old.Version == p.Version && len(old.Endpoints) == len(p.Endpoints) && !p.hasNames() {
-		p.Endpoints = slices.Clone(p.Endpoints)
-		for i := range p.Endpoints {
-			p.Endpoints[i].Names = old.Endpoints[i].Names
-		}
-	}
-	p = p.restorePolicy(old)
 	switch {
 	case ok && old.Version > p.Version && t.recall(o, p):
 	case ok && old.Version > p.Version, ok && old.Version == p.Version && old.same(p):

@@ -78,36 +78,3 @@ func TestCheckRejectsRangesOutsideSubnets(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-// A host of an older release forwards advertisements without their ranges. The origin does not treat that as a change,
-// or it would advertise again each time. A host that receives the ranges later accepts them.
-func TestRangesSurviveForwardingByOlderHost(t *testing.T) {
-	t.Parallel()
-	first := advertise(1, 1)
-	first.Ranges = prefixes("10.0.1.0/24")
-	a := tableAt(first.Host, newClock())
-	a.Set(first)
-	said := a.Own()[0]
-	old := said
-	old.Ranges = nil
-	if _, err := a.Merge(Report{Advertisement: old}); err != nil {
-		t.Fatal(err)
-	}
-	if got := a.Own()[0]; got.Version != said.Version {
-		t.Errorf("version %d after %d, with the same ranges %v", got.Version, said.Version, got.Ranges)
-	}
-	second := advertise(0, 1)
-	second.Ranges = prefixes("10.0.0.0/16")
-	b := tableAt("c", newClock())
-	b.Set(second)
-	b.Heard(first.Host, "host-1")
-	for n, p := range []Advertisement{old, said, old, said} {
-		fresh, err := b.Merge(Report{Advertisement: p})
-		if err != nil || fresh != (n < 2) {
-			t.Errorf("advertisement %d: fresh %v, %v", n, fresh, err)
-		}
-	}
-	if c := b.View(1).Conflicts; len(c) != 1 || !strings.Contains(c[0].Reason, "10.0.1.0/24") {
-		t.Errorf("conflicts %q", c)
-	}
-}

@@ -26,13 +26,7 @@ func TestDifferentAddressSpacesAreReportedAsConflict(t *testing.T) {
 		mine.Spaces, p.Spaces, p.Version = []Space{c.own}, []Space{c.others}, 1
 		table.Set(mine)
 		table.Heard("b", "host-1")
-		older := p
-		older.Spaces = nil // a host of an older release strips the address spaces from advertisements that it forwards
-		for _, p := range []Advertisement{older, p, older} {
-			if _, err := table.Merge(Report{Advertisement: p}); err != nil {
-				t.Fatal(err)
-			}
-		}
+		merge(t, table, p, 0)
 		got := strings.Trim(fmt.Sprint(table.View(1).Conflicts), "[]")
 		if c.want == "" && got != "" || !strings.Contains(got, c.want) {
 			t.Errorf("%s and %s: %q, want %q", c.own, c.others, got, c.want)

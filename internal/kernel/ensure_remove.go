@@ -208,10 +208,9 @@ func (k *Kernel) forgetRestored(els []datapath.Element) {
 }
 
 // Renew replaces firewall tables of another version. It adds the elements of s in the same transaction, so that no
-// packet passes the new rules without them. It also lets the veth pairs of earlier releases receive BIG TCP packets.
+// packet passes the new rules without them.
 func (k *Kernel) Renew(ctx context.Context, s datapath.State) error {
-	k.links.AcceptBigTCP(s.Veths)
-	k.updateOnLinkRule(ctx) // The new tables need it, and those of release 1.1.0 did not.
+	k.updateOnLinkRule(ctx) // The new tables need the rule from their first packet on.
 	if err := k.firewall.Renew(ctx, s.Elements); err != nil || len(s.Elements) > 0 {
 		return err
 	}

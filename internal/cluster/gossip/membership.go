@@ -20,14 +20,14 @@ import (
 type meta struct {
 	Host string `json:"host"`
 	Name string `json:"name"`
-	// Passes marks a host that relays messages. An older release would treat a message to be relayed as addressed to
-	// itself.
+	// Passes says that the host relays messages. Passes, Changes and Lines are always true, and are sent because members
+	// up to version 1.3.0 read them.
 	Passes bool `json:"passes,omitempty"`
-	// Changes marks a host that accepts deltas. An older release would mistake a delta for the full advertisement.
+	// Changes says that the host accepts deltas.
 	Changes bool `json:"changes,omitempty"`
 	// Answers marks a host that serves the requests sent with [Gossip.Question].
 	Answers bool `json:"answers,omitempty"`
-	// Lines marks a host that accepts NAT connections, and requests that name their receiver.
+	// Lines says that the host accepts NAT connections, and requests that name their receiver.
 	Lines bool `json:"lines,omitempty"`
 	// NAT is the translated address of a host behind NAT.
 	NAT netip.Addr `json:"nat,omitzero"`
@@ -163,7 +163,7 @@ func (g delegate) NotifyJoin(n *memberlist.Node) {
 	}
 	p.nodes = append(p.nodes, *n)
 	p.came[n.Name] = time.Now()
-	p.name, p.passes, p.changes, p.answers, p.acceptsConns, p.nat, p.also, p.dirty = m.Name, m.Passes, m.Changes, m.Answers, m.Lines, m.NAT, m.Also, true
+	p.name, p.answers, p.nat, p.also, p.dirty = m.Name, m.Answers, m.NAT, m.Also, true
 	p.dial.tries, p.dial.next = 0, time.Time{}
 	g.dropPasswordWarnings(p.addrs(*n))
 	g.conns.opened(n.Name, nil)
@@ -177,7 +177,7 @@ func (g delegate) NotifyUpdate(n *memberlist.Node) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if p := g.peers[m.Host]; ok && p != nil && !g.ended {
-		p.name, p.passes, p.changes, p.answers, p.acceptsConns, p.nat, p.also = m.Name, m.Passes, m.Changes, m.Answers, m.Lines, m.NAT, m.Also
+		p.name, p.answers, p.nat, p.also = m.Name, m.Answers, m.NAT, m.Also
 		g.table.Heard(m.Host, m.Name)
 	}
 }

@@ -49,7 +49,7 @@ func (g *Gossip) connectNAT(ctx context.Context, list *memberlist.Memberlist, al
 	conns, shut, limit := 0, g.conns.anyBlocked(), g.directLimit()
 	for _, id := range slices.Sorted(maps.Keys(g.peers)) { // sort the peers, so that two hosts choose the same relays
 		p := g.peers[id]
-		if len(p.nodes) == 0 || !p.acceptsConns {
+		if len(p.nodes) == 0 {
 			continue
 		}
 		n := p.nodes[len(p.nodes)-1]

@@ -24,7 +24,7 @@ import (
 const wireRequest = 0x80
 
 // wireTo is the first byte of a request that begins with its receiver's ID. Two sites may use the same private subnet,
-// so another host may have the receiver's address. Only hosts whose metadata has Lines understand it.
+// so another host may have the receiver's address.
 const wireTo = 0x81
 
 const (
@@ -138,10 +138,8 @@ func (g *Gossip) Question(ctx context.Context, host string, body []byte) ([]byte
 		g.mu.Unlock()
 		return nil, errors.New("the host is unreachable")
 	}
-	to, b := p.nodes[len(p.nodes)-1], encodeRequest(g.id, number, false, body)
-	if p.acceptsConns {
-		b = append(appendText([]byte{wireTo}, host), b...)
-	}
+	to := p.nodes[len(p.nodes)-1]
+	b := append(appendText([]byte{wireTo}, host), encodeRequest(g.id, number, false, body)...)
 	g.asked[number] = q
 	g.mu.Unlock()
 	defer func() {

@@ -111,8 +111,7 @@ func TestRequestsAreRateLimitedPerHost(t *testing.T) {
 	})
 }
 
-// A request that reaches the wrong host, with the same address at another site, is dropped. Hosts of an older release
-// do not understand requests that name a receiver.
+// A request that reaches the wrong host, with the same address at another site, is dropped.
 func TestRequestForAnotherReceiverIsDropped(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, w *wires) {
@@ -131,16 +130,11 @@ func TestRequestForAnotherReceiverIsDropped(t *testing.T) {
 			}
 		}
 		w.mu.Unlock()
-		for n, lines := range []bool{true, false} {
-			nodes[1].mu.Lock()
-			nodes[1].peers["id-0"].acceptsConns = lines
-			nodes[1].mu.Unlock()
-			if got, err := nodes[1].Question(t.Context(), "id-0", nil); err != nil || string(got) != "yes" {
-				t.Fatalf("got %q, %v", got, err)
-			}
-			if a, b := int(asked.Load()), names.Load(); a != n+1 || b != 1 {
-				t.Errorf("%d questions were answered, %d named the receiver", a, b)
-			}
+		if got, err := nodes[1].Question(t.Context(), "id-0", nil); err != nil || string(got) != "yes" {
+			t.Fatalf("got %q, %v", got, err)
+		}
+		if answered, addressed := asked.Load(), names.Load(); answered != 1 || addressed != 1 {
+			t.Errorf("%d questions were answered, %d named the receiver", answered, addressed)
 		}
 	})
 }

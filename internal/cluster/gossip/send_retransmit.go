@@ -21,13 +21,9 @@ type peer struct {
 	nodes []memberlist.Node    // the host's live memberlist nodes, the newest last
 	came  map[string]time.Time // when each member joined, by name
 	name  string
-	// passes marks a host that relays messages.
-	passes bool
-	// changes marks a host that accepts deltas.
-	changes bool
-	dirty   bool          // true if something changed since the last message to the peer
-	next    time.Time     // when to send to the peer again if nothing changes
-	rtt     time.Duration // the smoothed round-trip time to the peer, or 0
+	dirty bool          // true if something changed since the last message to the peer
+	next  time.Time     // when to send to the peer again if nothing changes
+	rtt   time.Duration // the smoothed round-trip time to the peer, or 0
 
 	// These fields track the query to the peer, which is retransmitted until the peer responds.
 	greeted bool              // the peer has responded to a query since it joined
@@ -58,11 +54,10 @@ type peer struct {
 	direct time.Time // when the peer last replied to a direct probe
 	near   time.Time // when the peer last replied to a probe at its own address, without a NAT connection
 
-	acceptsConns bool         // the peer accepts NAT connections
-	nat          netip.Addr   // the peer's translated address; the zero Addr if it is not behind NAT
-	also         []netip.Addr // the peer's addresses on further underlays
-	dial         dialState
-	shut         bool // no stream to the peer can be opened
+	nat  netip.Addr   // the peer's translated address; the zero Addr if it is not behind NAT
+	also []netip.Addr // the peer's addresses on further underlays
+	dial dialState
+	shut bool // no stream to the peer can be opened
 }
 
 // addrs returns all addresses at which a member of the host may be reached.
@@ -98,9 +93,9 @@ func (d *delivery) try(now time.Time) {
 const wholeAfter = 3
 
 // report returns the delta or the full advertisement to send to a peer.
-func (p *peer) report(d *delivery, mine cluster.Own) cluster.Report {
+func (d *delivery) report(mine cluster.Own) cluster.Report {
 	d.sent = mine.Advertisement
-	if p.changes && d.tries < wholeAfter && d.has.Version == d.done {
+	if d.tries < wholeAfter && d.has.Version == d.done {
 		return mine.ReportSince(d.has)
 	}
 	return cluster.Report{Advertisement: mine.Advertisement}
@@ -330,7 +325,7 @@ func (g *Gossip) compose(id string, p *peer, own []cluster.Own, now time.Time) (
 			p.deliveries[vni] = d
 		}
 		if d.due(now) {
-			m.Advertisements = append(m.Advertisements, p.report(d, o))
+			m.Advertisements = append(m.Advertisements, d.report(o))
 			try(d)
 		}
 		p.next = earlier(p.next, d.next)

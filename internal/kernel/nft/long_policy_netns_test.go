@@ -65,23 +65,6 @@ func TestUpgradeDropsSubnetsReplacedByDefaultClass(t *testing.T) {
 	wantOwned(t, f, slices.Concat(need, others))
 }
 
-// Release 0ed34a03 misreads an address range in a deny rule as a group name. So its tables have one zone (classified
-// subnet of a policy) where the current release has several.
-func TestUpgradeReplacesZonesInSetsOfFormerName(t *testing.T) {
-	_, ns := newFirewall(t)
-	ns.Exec("nft", `add table inet weft
-		add map inet weft zone4 { type ipv4_addr . ifname : classid; flags interval; }
-		add element inet weft zone4 { 0.0.0.0/0 . "wfa" : 2:200, 0.0.0.0/0 . "wfb" : 2:200 }`)
-	var f *Firewall
-	ns.Do(func() { f = openFirewall(t) })
-	need := zonesOf(datapath.SetOutside, "wfa", 2)
-	if err := f.Renew(t.Context(), need); err != nil {
-		t.Fatal(err)
-	}
-	withoutRecord := datapath.Element{Set: datapath.SetOutside, Link: "wfb", Net: anyHost[0], Class: 2}
-	wantOwned(t, f, append(need, withoutRecord))
-}
-
 // commitsSince returns the number of nftables transactions since the given generation.
 func commitsSince(t *testing.T, f *Firewall, generation uint32) uint32 {
 	t.Helper()

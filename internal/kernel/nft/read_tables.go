@@ -170,11 +170,6 @@ func (f *Firewall) elementsLocked(pause func() error) (whole bool, err error) {
 		}
 		want := d.NFT()
 		s, err := f.conn.GetSetByName(d.Table, want.Name)
-		if errors.Is(err, unix.ENOENT) && d.FormerName() != "" {
-			whole = false
-			want.Name = d.FormerName()
-			s, err = f.conn.GetSetByName(d.Table, want.Name)
-		}
 		if errors.Is(err, unix.ENOENT) {
 			whole = false
 			continue

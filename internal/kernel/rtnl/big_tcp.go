@@ -1,7 +1,6 @@
 package rtnl
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -32,33 +31,4 @@ func (l *Links) gsoSize(v datapath.Veth) int {
 		return datapath.BigTCPSize
 	}
 	return 0
-}
-
-// AcceptBigTCP raises the GSO size limit on the host ends of existing pairs that were created without BIG TCP, so that
-// they receive the packets of newer pairs whole. Their containers send as before. A failure costs only processor time,
-// so it is logged and not returned.
-func (l *Links) AcceptBigTCP(list []datapath.Veth) {
-	for _, v := range list {
-		if err := l.acceptBigTCP(v); err != nil {
-			l.log.WithError(err).Warnf("veth %s: BIG TCP stays off", v.Name)
-		}
-	}
-}
-
-func (l *Links) acceptBigTCP(v datapath.Veth) error {
-	size := l.gsoSize(v)
-	if size == 0 {
-		return nil
-	}
-	have, err := l.change.get(v.Name)
-	if errors.Is(err, datapath.ErrAbsent) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if !have.Ours() || have.gsoSize >= size {
-		return nil
-	}
-	return l.change.set(Link{Index: have.Index, gsoSize: size})
 }

@@ -56,12 +56,6 @@ func Build(tb testing.TB, commit string) (program string) {
 	return artifact(tb, commit, "build", "weft")
 }
 
-// AddressServer returns the program `weft-ipam` of a commit.
-func AddressServer(tb testing.TB, commit string) (program string) {
-	tb.Helper()
-	return artifact(tb, commit, "weft-ipam", "weft-ipam")
-}
-
 // Bundle returns the plugin of a commit: a directory with config.json and rootfs/. Several tests may share it, so
 // callers must not write to it.
 func Bundle(tb testing.TB, commit string) (dir string) {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/binaryutil"
@@ -184,14 +183,6 @@ func (d Set) stem() string {
 		n += fmt.Sprintf("_%c", 'a'+d.slot)
 	}
 	return n
-}
-
-// FormerName returns the set's name in release 0ed34a03, or "" if it has not been renamed since.
-func (d Set) FormerName() string {
-	if d.Spare || d.Set != datapath.SetOutside && d.Set != datapath.SetFrameZone {
-		return ""
-	}
-	return strings.Replace(d.Name(), "_listed", "", 1)
 }
 
 // Name returns the set's name in the kernel.
