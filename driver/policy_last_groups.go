@@ -2,8 +2,6 @@ package driver
 
 import (
 	"context"
-	"net/netip"
-	"slices"
 
 	"github.com/weftnet/weft/driver/internal/lastgroups"
 	"github.com/weftnet/weft/driver/policy"
@@ -38,43 +36,4 @@ func (d *Driver) applyLastGroups(ctx context.Context, r *endpointRequest) error 
 		r.rec.Groups = policy.ReturningGroups(last, r.netRec.Options.Groups)
 	}
 	return nil
-}
-
-// RecordGroups records the groups of running containers, which an earlier release may have started. nameOf returns the
-// name of the container that has an address, or "".
-func (d *Driver) RecordGroups(ctx context.Context, nameOf func(lan string, subnet netip.Prefix, a netip.Addr) string) error {
-	for _, e := range d.endpointRecords() {
-		n, ok := d.networkRecord(e.Network)
-		if !ok || len(e.Addrs) == 0 {
-			continue
-		}
-		addr := e.Addrs[0].Addr()
-		subnet, _ := n.Subnet(addr)
-		name := nameOf(d.scope(n), subnet.Pool, addr)
-		if name == "" {
-			continue
-		}
-		option, former := policy.SplitFormer(e.Groups)
-		if len(former) > 0 || slices.Equal(option, n.Options.Groups) {
-			option = nil
-		}
-		if _, err := d.lastGroups.Join(ctx, name, forLastGroups(n), option, d.now()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// endpointRecords returns the records of the endpoints that hold their addresses.
-func (d *Driver) endpointRecords() (list []record.Endpoint) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, n := range d.networks {
-		for _, e := range n.endpoints {
-			if e.holdsLocked() {
-				list = append(list, e.rec)
-			}
-		}
-	}
-	return list
 }

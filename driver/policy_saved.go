@@ -289,3 +289,17 @@ func policyRefusal(n record.Network, container string, saved savedpolicy.Saved, 
 	return fmt.Errorf("container %s ran under a policy of `weft policy set` on the removed network %s, which weft cannot restore: %w; "+
 		"to restore it, %s; to drop it, which opens what it closed, run `weft policy forget %s`", container, removed, obstacle, restore, removed)
 }
+
+// endpointRecords returns the records of the endpoints that hold their addresses.
+func (d *Driver) endpointRecords() (list []record.Endpoint) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.networks {
+		for _, e := range n.endpoints {
+			if e.holdsLocked() {
+				list = append(list, e.rec)
+			}
+		}
+	}
+	return list
+}

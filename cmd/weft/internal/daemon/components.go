@@ -163,9 +163,6 @@ func (p *components) recoverNetworks(ctx context.Context, s Settings, rebooted b
 		return err
 	}
 	p.driver.AssignAll()
-	if err := p.driver.RecordGroups(ctx, p.ipam.NameOf); err != nil {
-		log.WithError(err).Warn("could not record the groups of running containers")
-	}
 	if err := p.driver.TrackPolicies(ctx); err != nil {
 		log.WithError(err).Warn("could not record the containers that run under policies of `weft policy set`")
 	}
