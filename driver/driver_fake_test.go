@@ -24,7 +24,7 @@ type fakeKernel struct {
 	vxlans    map[string]datapath.VXLAN
 	forwards  map[datapath.Forward]datapath.Forward
 	neighbors map[datapath.Neighbor]datapath.Neighbor
-	shortcuts map[datapath.FastPath]datapath.FastPath
+	fastPaths map[datapath.FastPath]datapath.FastPath
 	served    map[string]datapath.ServicePort
 	services  map[datapath.ServiceEntry]datapath.ServiceEntry
 	veths     map[string]datapath.Veth
@@ -60,7 +60,7 @@ func newFakeKernel(f *faults) *fakeKernel {
 	return &fakeKernel{
 		faults: f, bridges: map[string]datapath.Bridge{}, vxlans: map[string]datapath.VXLAN{},
 		forwards: map[datapath.Forward]datapath.Forward{}, neighbors: map[datapath.Neighbor]datapath.Neighbor{},
-		shortcuts: map[datapath.FastPath]datapath.FastPath{}, served: map[string]datapath.ServicePort{},
+		fastPaths: map[datapath.FastPath]datapath.FastPath{}, served: map[string]datapath.ServicePort{},
 		services: map[datapath.ServiceEntry]datapath.ServiceEntry{}, veths: map[string]datapath.Veth{}, home: map[string]bool{},
 		parents: map[string]datapath.Parent{}, children: map[string]datapath.Child{}, inside: map[string]datapath.Child{},
 		routes: map[datapath.Route]datapath.Route{}, elements: map[datapath.Element]datapath.Element{}, sockets: map[datapath.Socket]datapath.Socket{},
@@ -174,8 +174,8 @@ func (k *fakeKernel) ensure(s datapath.State, made *datapath.State) (lines []str
 		}
 	}
 	for _, c := range s.FastPaths {
-		if k.shortcuts[c.Key()] != c {
-			k.shortcuts[c.Key()] = c
+		if k.fastPaths[c.Key()] != c {
+			k.fastPaths[c.Key()] = c
 			say(c)
 		}
 	}
@@ -424,7 +424,7 @@ func (k *fakeKernel) remove(s datapath.State) {
 		delete(k.services, e.Key())
 	}
 	for _, c := range s.FastPaths {
-		delete(k.shortcuts, c.Key())
+		delete(k.fastPaths, c.Key())
 	}
 	for _, v := range s.VXLANs {
 		delete(k.vxlans, v.Name)
@@ -491,7 +491,7 @@ func (k *fakeKernel) unsortedLocked() datapath.State {
 	for _, e := range k.services {
 		s.ServiceEntries = append(s.ServiceEntries, e)
 	}
-	for _, c := range k.shortcuts {
+	for _, c := range k.fastPaths {
 		s.FastPaths = append(s.FastPaths, c)
 	}
 	for _, v := range k.veths {
@@ -646,7 +646,7 @@ func (k *fakeKernel) reboot() {
 	clear(k.vxlans)
 	clear(k.forwards)
 	clear(k.neighbors)
-	clear(k.shortcuts)
+	clear(k.fastPaths)
 	clear(k.served)
 	clear(k.services)
 	clear(k.veths)

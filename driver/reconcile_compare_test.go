@@ -45,9 +45,9 @@ func TestCompareFindsMissingAndStrayTunnelObjects(t *testing.T) {
 		"neighbor's MAC": {func(h *datapath.State) { h.Neighbors[0].MAC[5]++ }, datapath.State{Neighbors: s.Neighbors}, datapath.State{}},
 		"neighbor unknown": {func(h *datapath.State) { h.Neighbors[0].Addr = other }, datapath.State{Neighbors: s.Neighbors},
 			datapath.State{Neighbors: []datapath.Neighbor{{Link: "wfb0", Addr: other, MAC: s.Neighbors[0].MAC}}}},
-		"no shortcut":  {func(h *datapath.State) { h.FastPaths = h.FastPaths[:1] }, datapath.State{FastPaths: s.FastPaths[1:]}, datapath.State{}},
+		"no fast path": {func(h *datapath.State) { h.FastPaths = h.FastPaths[:1] }, datapath.State{FastPaths: s.FastPaths[1:]}, datapath.State{}},
 		"hook spoiled": {func(h *datapath.State) { h.FastPaths[0].Altered = true }, datapath.State{FastPaths: s.FastPaths[:1]}, datapath.State{}},
-		"shortcut unknown": {func(h *datapath.State) {
+		"fast path unknown": {func(h *datapath.State) {
 			h.FastPaths = append(h.FastPaths, datapath.FastPath{Tunnel: "wfx0", MAC: s.FastPaths[1].MAC})
 		}, datapath.State{}, datapath.State{FastPaths: []datapath.FastPath{{Tunnel: "wfx0", MAC: s.FastPaths[1].MAC}}}},
 		"none to be had": {func(h *datapath.State) { h.FastPaths, h.NoFastPaths, h.VXLANs = nil, true, nil },

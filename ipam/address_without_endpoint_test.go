@@ -207,7 +207,7 @@ func TestAddressWithoutEndpointIsFreedWithinAMinute(t *testing.T) {
 		if n := used(); n != 4 {
 			t.Errorf("restart %v: %d used, an hour later", restart, n)
 		}
-		h.led = true
+		h.leaderAssigns = true
 		h.restart()
 		h.hold("10.1.0.0/24", swarmID)
 		h.hold("10.2.0.0/24", swarmID)

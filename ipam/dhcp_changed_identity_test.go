@@ -80,7 +80,7 @@ func (h hostByMAC) reserveWithMAC() {
 
 func (h hostByMAC) wantLeasedTo(mac options.MAC) {
 	h.tb.Helper()
-	got := h.server.leases[netip.MustParseAddr(firstLeased)].station
+	got := h.server.leases[netip.MustParseAddr(firstLeased)].client
 	if want := identifiedByMAC(dhcp.Identity{MAC: mac}).IAID; got != want {
 		h.tb.Errorf("the server has leased the address to client %x, want %x", got, want)
 	}

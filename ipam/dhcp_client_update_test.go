@@ -41,7 +41,7 @@ func TestLeaseIsNotRenewedWhileItsMACChanges(t *testing.T) {
 		t.Errorf("asked %d times for more time meanwhile", l.server.asked)
 	}
 	if got, ok := l.MACOf("lan0", a.Masked(), a.Addr()); !ok || got != mac {
-		t.Errorf("station %v %v", got, ok)
+		t.Errorf("client %v %v", got, ok)
 	}
 	if got := l.do("free " + leasedPool + " " + strings.TrimSuffix(a.String(), "/24")); got != "ok" || len(l.server.leases) > 0 {
 		t.Errorf("%s, left %v", got, l.server.leases)
@@ -69,7 +69,7 @@ func TestSameAddressOnTwoLANsHasSeparateLeases(t *testing.T) {
 	}
 	for lan, want := range macs {
 		if got, ok := l.MACOf(lan, a.Masked(), a.Addr()); !ok || got != want {
-			t.Errorf("%s: station %v %v, want %v", lan, got, ok, want)
+			t.Errorf("%s: client %v %v, want %v", lan, got, ok, want)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func TestReservedMACIsFoundBesideDHCPPoolOfSameSubnet(t *testing.T) {
 	}
 	a := netip.MustParsePrefix(l.addressFor(id, "web", ""))
 	if got, ok := l.MACOf("lan0", a.Masked(), a.Addr()); !ok || got != mac {
-		t.Errorf("station of %s: %v %v, want %v", a, got, ok, mac)
+		t.Errorf("client of %s: %v %v, want %v", a, got, ok, mac)
 	}
 }
 

@@ -53,8 +53,8 @@ type modelServer struct {
 }
 
 type serverLease struct {
-	station uint32
-	until   time.Time
+	client uint32
+	until  time.Time
 }
 
 const (
@@ -71,19 +71,19 @@ func (s *modelServer) address(n int) netip.Addr {
 // holder returns the client that has an address; s.mu is held.
 func (s *modelServer) holder(a netip.Addr) (uint32, bool) {
 	l, ok := s.leases[a]
-	return l.station, ok && s.now().Before(l.until)
+	return l.client, ok && s.now().Before(l.until)
 }
 
 // choose returns the address to offer to a client; s.mu is held.
-func (s *modelServer) choose(station uint32, want netip.Addr) (out netip.Addr) {
-	if a, ok := s.offers[station]; ok {
+func (s *modelServer) choose(client uint32, want netip.Addr) (out netip.Addr) {
+	if a, ok := s.offers[client]; ok {
 		return a
 	}
 	for n := range leasedSize {
 		a := s.address(n)
 		holder, leased := s.holder(a)
 		switch {
-		case leased && holder == station:
+		case leased && holder == client:
 			return a
 		case !leased && !s.keeps(a) && (!out.IsValid() || a == want):
 			out = a

@@ -166,9 +166,9 @@ func (s *modelServer) TurnDown(_ context.Context, _ string, st dhcp.Identity, of
 }
 
 // keepOffer reserves an offered address for its client, if this server reserves offers; s.mu is held.
-func (s *modelServer) keepOffer(station uint32, a netip.Addr) {
+func (s *modelServer) keepOffer(client uint32, a netip.Addr) {
 	if s.offers != nil && a.IsValid() {
-		s.offers[station] = a
+		s.offers[client] = a
 	}
 }
 

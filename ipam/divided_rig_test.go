@@ -38,7 +38,7 @@ type lan struct {
 	// busy counts the requests in progress, by sender and receiver. If it is nil, there is no limit.
 	busy map[[2]string]*requestLimiter
 
-	minHosts int // see [divided.Host.MinHosts]
+	minHosts int // see [divided.Manager.MinHosts]
 }
 
 // requestLimiter is the rate limit that every weft version applies to the requests of one host. Excess requests are

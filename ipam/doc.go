@@ -44,7 +44,7 @@
 //   - Record, then respond. Mark an address under the pool's lock and write it without any lock, so
 //     that concurrent requests on one pool share a sync. If the outcome is unknown or a release
 //     fails, the mark stays until [IPAM.Loops] have certainly deleted the record.
-//   - Each pool has an allocator, a [allocator.Book], which chooses the lowest free address, but first one that was
+//   - Each pool has an allocator, a [allocator.Allocator], which chooses the lowest free address, but first one that was
 //     released only moments ago. In a swarm and in shared spaces, it chooses the one after the
 //     last; after a restart, the one after the newest record. Addresses in quarantine or bound to a
 //     name come last. An automatic gateway is the first free address of the range, or else of the
@@ -74,9 +74,9 @@
 //  1. IPAM.turn, or a changes lock. IPAM.changes has one for each backend (type place): the disk, the cluster, and DHCP
 //     servers. They are channels, because they are held while waiting for the backend, and other waiters must obey
 //     their contexts.
-//  2. The channels of a [divided.Ledger], with writing last, or those of a [prefetch.Stock]: joining, then callLock.
-//  3. epoch.mu, the mutex of a [dhcpclients.Table], records of a [leases.Book], or the mutex of
-//     [leases.Host.CountSuspend].
+//  2. The channels of a [divided.Ledger], with writing last, or those of a [prefetch.Pool]: joining, then callLock.
+//  3. epoch.mu, the mutex of a [dhcpclients.Table], records of a [leases.Table], or the mutex of
+//     [leases.Manager.CountSuspend].
 //  4. IPAM.mu, for the table of pools.
 //  5. pool.mu, for one pool with its configuration, allocator, claim cache and lease table. The packages below call it
 //     the pool's lock.
@@ -84,7 +84,7 @@
 //  7. The other mutexes, each for one table or list, such as cleanupQueue.mu. Where a table also has the mutex writing,
 //     that comes before its mu.
 //
-// IPAM.mu and pool.mu are not held during a write, except in [IPAM.Rename] and [leases.Host.FollowDate], nor during a
+// IPAM.mu and pool.mu are not held during a write, except in [IPAM.Rename] and [leases.Manager.FollowDate], nor during a
 // call to the driver or the kernel that may wait. Instead, an address is marked as busy while it is written: see
 // pool.lockAddress.
 //

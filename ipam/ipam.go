@@ -58,7 +58,7 @@ type Config struct {
 	CheckFree func(ctx context.Context, pool netip.Prefix, a netip.Addr) error
 	// Probe checks whether a device on the LAN of a link uses an address. It serves networks of other drivers, which
 	// CheckFree does not check. If Probe is nil, the check is skipped.
-	Probe func(ctx context.Context, link string, a netip.Addr) (station string, taken bool, err error)
+	Probe func(ctx context.Context, link string, a netip.Addr) (device string, taken bool, err error)
 	// Used returns a function that names the use of an address in weft's network with exactly this subnet: an endpoint,
 	// a setting of the network, or "" for none. ok is false if the uses are unknown. The text is for messages only.
 	Used func(netip.Prefix) (by func(netip.Addr) string, ok bool)

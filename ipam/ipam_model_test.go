@@ -79,10 +79,10 @@ func (p *modelPool) keeper(a netip.Addr) (name string, reserved bool) {
 
 // model is a simple model of IPAM: maps and loops.
 type model struct {
-	pools map[space.Pool]*modelPool
-	held  map[netip.Prefix]string
-	led   bool // this host leads a swarm
-	n     int
+	pools         map[space.Pool]*modelPool
+	held          map[netip.Prefix]string
+	leaderAssigns bool // this host leads a swarm
+	n             int
 	// elected means that a swarm allocator has started and made no request yet.
 	elected bool
 	now     time.Time
@@ -411,7 +411,7 @@ func (m *model) grant(p *modelPool, r addressRequest) (netip.Addr, bool) {
 		}
 	} else if _, ok := p.taken[a]; ok {
 		router := r.kind == allocator.Gateway && len(p.parts) > 1 && slices.Contains(p.gateways, a)
-		if !p.stale[a] && !router && r.id.Space != "weft-global" && (!m.led || len(m.held[r.id.Prefix]) != 25) {
+		if !p.stale[a] && !router && r.id.Space != "weft-global" && (!m.leaderAssigns || len(m.held[r.id.Prefix]) != 25) {
 			return netip.Addr{}, false
 		}
 		delete(p.stale, a)
@@ -551,9 +551,9 @@ func TestIPAMMatchesModelUnderRandomCalls(t *testing.T) {
 	}
 	checkProperty(t, func(r *rapid.T) {
 		h := newTestHost(t)
-		h.clock, h.led = time.Unix(1_800_000_000, 0), rapid.Bool().Draw(r, "led")
+		h.clock, h.leaderAssigns = time.Unix(1_800_000_000, 0), rapid.Bool().Draw(r, "led")
 		h.restart()
-		m := &model{pools: map[space.Pool]*modelPool{}, held: map[netip.Prefix]string{}, led: h.led, now: h.clock, started: h.clock}
+		m := &model{pools: map[space.Pool]*modelPool{}, held: map[netip.Prefix]string{}, leaderAssigns: h.leaderAssigns, now: h.clock, started: h.clock}
 		aName := rapid.SampledFrom([]string{"", "a", "b", "c", "r", "s"})
 		anID := rapid.SampledFrom(ids)
 		anAddress := func(r *rapid.T, id space.ID) netip.Addr {

@@ -36,21 +36,21 @@ const (
 
 // testHost is an IPAM on a real store file. Tests can restart it.
 type testHost struct {
-	tb    testing.TB
-	path  string
-	bolt  *store.Bolt
-	wrap  func(recordStore) recordStore
-	host  []netip.Prefix
-	held  map[netip.Prefix][]string // the networks with a subnet, in order of their IDs
-	led   bool
-	pools []options.Range
-	log   *test.Hook
+	tb            testing.TB
+	path          string
+	bolt          *store.Bolt
+	wrap          func(recordStore) recordStore
+	host          []netip.Prefix
+	held          map[netip.Prefix][]string // the networks with a subnet, in order of their IDs
+	leaderAssigns bool
+	pools         []options.Range
+	log           *test.Hook
 	// In a cluster, shared is the cluster store as this host sees it, and name is the host's name.
 	shared   cluster
 	name     string
 	more     func(*Config) // a hook that applies further settings to the Config at each start
 	hello    time.Duration // how long hosts wait for each other; 0 selects the default
-	minHosts int           // see [divided.Host.MinHosts]
+	minHosts int           // see [divided.Manager.MinHosts]
 	limit    time.Duration // timeout of a request to the cluster; 0 selects the default
 	stop     func()        // the function that ends the background loops
 	clock    time.Time     // the current time; if zero, the real clock is used
@@ -85,7 +85,7 @@ func (h *testHost) start() {
 	c := Config{
 		Store: h.wrap(h.bolt), Log: log, Pools: h.pools, Shared: h.shared, HostID: "id-" + h.name, HostName: h.name, History: cmp.Or(h.keep, month),
 		Host:          func(context.Context) ([]netip.Prefix, error) { return h.host, nil },
-		LeaderAssigns: h.led,
+		LeaderAssigns: h.leaderAssigns,
 		Holders:       func(p netip.Prefix) []string { return h.held[p] },
 		Used:          func(netip.Prefix) (func(netip.Addr) string, bool) { return nil, false },
 	}
@@ -573,7 +573,7 @@ func TestPoolAndAddressRequestsGiveScriptedResults(t *testing.T) {
 					h.Elected()
 					continue
 				case "led":
-					h.led = true
+					h.leaderAssigns = true
 					h.restart()
 					continue
 				case "hold":

@@ -148,7 +148,7 @@ func TestNameKeepsAddressForConfiguredTime(t *testing.T) {
 }
 
 func TestOldestUnusedNamesAreEvictedAtLimit(t *testing.T) {
-	tiertest.OnlyAll(t, "writes 4,096 names; package book tests the limit without a disk")
+	tiertest.OnlyAll(t, "writes 4,096 names; package allocator tests the limit without a disk")
 	const maxBindings = 4096
 	t.Parallel()
 	h := newFrozenHost(t)

@@ -151,7 +151,7 @@ func TestNameKeepsAddressWhenNetworkIsRecreated(t *testing.T) {
 			free P 10.1.0.2 -> ok
 			addr P for zen_curie -> 10.1.0.2/30
 			addr P for web -> 10.1.0.1/30`,
-		"a throwaway container only borrows the last address": `
+		"a container with a generated name only borrows the last address": `
 			pool local 10.1.0.0/30 -> …
 			addr P for web -> 10.1.0.1/30
 			addr P for db -> 10.1.0.2/30

@@ -29,7 +29,7 @@ type pool struct {
 	// routed means that the subnet was chosen although a route of the host covers it.
 	routed bool
 
-	// mu guards the fields below. Only Terms.Pool and the pointers claims and leases, which never change, may be read
+	// mu guards the fields below. Only Config.Pool and the pointers claims and leases, which never change, may be read
 	// without it.
 	mu sync.Mutex
 	poolconfig.Config
@@ -74,7 +74,7 @@ func (i *IPAM) newPool(t poolconfig.Config) *pool {
 	p.grant.at = i.started
 	p.Rule(p.Rules())
 	if p.Shared() {
-		p.claims = i.shared.Book(owner{p, i}, p.Allocator, &p.Config, i.clock)
+		p.claims = i.shared.NewCache(owner{p, i}, p.Allocator, &p.Config, i.clock)
 	}
 	if p.Divided() {
 		p.blocks = i.divided.Ledger(p.Pool)
@@ -84,7 +84,7 @@ func (i *IPAM) newPool(t poolconfig.Config) *pool {
 		p.prefetched = i.prefetch.Serve(p.Pool, owner{p, i})
 	}
 	if link := p.DHCP(); link != "" {
-		p.leases = i.dhcp.Book(owner{p, i}, link, p.String(), p.Prefix, p.Options.FallbackIn(p.Prefix))
+		p.leases = i.dhcp.NewTable(owner{p, i}, link, p.String(), p.Prefix, p.Options.FallbackIn(p.Prefix))
 		p.leases.Fallback = p.WithRange(p.Options.FallbackRange(p.Prefix))
 		p.leases.DualStack = func() bool { return i.isDualStack(p) }
 	}
@@ -120,7 +120,7 @@ func (p *pool) lacks(id space.ID) bool {
 	return p.Lacks(id.Sub) && p.DraftFor(id).Lacks(id.Sub) // the first check saves most requests the copy that DraftFor makes
 }
 
-// owner adapts a pool to the Pool interfaces of the packages claims, divided, leases and stock.
+// owner adapts a pool to the Pool interfaces of the packages etcdclaims, divided, leases and prefetch.
 type owner struct {
 	*pool
 	in *IPAM

@@ -113,7 +113,7 @@ func (i *IPAM) requestExistingPoolLocked(ctx context.Context, p *pool, r options
 		return i.rangeConflictError(ctx, p, r, d, count)
 	}
 	if !d.stored {
-		if err := i.writePoolLocked(ctx, p, &d.terms, r.Sub); err != nil {
+		if err := i.writePoolLocked(ctx, p, &d.config, r.Sub); err != nil {
 			return err
 		}
 	}
@@ -124,7 +124,7 @@ func (i *IPAM) requestExistingPoolLocked(ctx context.Context, p *pool, r options
 
 // poolDraft is what a request would make of an existing pool.
 type poolDraft struct {
-	terms    poolconfig.Config
+	config   poolconfig.Config
 	repeated bool // the engine has sent the request before
 	joins    bool // the network shares the pool with others
 	stored   bool // the pool's record needs no change
@@ -141,10 +141,10 @@ func (p *pool) draftRequest(r options.Request, count int, swarms bool) (poolDraf
 	repeated := p.Global() || swarms && p.Idle(r.Sub)
 	draft := p.DraftFor(r.ID)
 	if conflict, ok := draft.ConflictingRange(r.Sub, count); ok && !repeated {
-		return poolDraft{terms: *draft, conflicts: true, conflict: conflict}, nil
+		return poolDraft{config: *draft, conflicts: true, conflict: conflict}, nil
 	}
 	next, joins, err := draft.Ask(r.Sub, r.Options, count, repeated)
-	return poolDraft{terms: next, repeated: repeated, joins: joins, stored: p.Same(next) && !p.unsure}, err
+	return poolDraft{config: next, repeated: repeated, joins: joins, stored: p.Same(next) && !p.unsure}, err
 }
 
 // rangeConflictError returns an error that says which of count networks has the requested range, and what to do.
@@ -156,7 +156,7 @@ func (i *IPAM) rangeConflictError(ctx context.Context, p *pool, r options.Reques
 	host, _ := i.host(ctx) // the host's networks are only needed to suggest another range in the error
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	err := d.terms.Refuse(r.Sub, d.conflict, by, gone, host)
+	err := d.config.Refuse(r.Sub, d.conflict, by, gone, host)
 	if r.Sub.IsValid() && r.Sub != d.conflict { // the user means to share the subnet by ranges
 		return err
 	}
@@ -170,7 +170,7 @@ func (p *pool) applyRequest(r options.Request, d poolDraft, auxiliary map[netip.
 	if !d.repeated { // a repeated request leaves the range idle: if the response is lost, the next task sends the request again
 		p.Use(r.Sub)
 	}
-	p.Options, p.Added = d.terms.Options, d.terms.Added
+	p.Options, p.Added = d.config.Options, d.config.Added
 	lost := p.Rule(p.Rules())
 	p.adopted = p.adopted || !d.joins
 	if p.Shared() {

@@ -18,7 +18,7 @@ import (
 	"github.com/weftnet/weft/ipam/space"
 )
 
-// addressServer is the authority for pools with server=URL. This host prefetches addresses from the server (the stock),
+// addressServer is the authority for pools with server=URL. This host prefetches addresses from the server,
 // and assigns and records them as in a local pool.
 type addressServer struct{ local }
 
@@ -168,7 +168,7 @@ func (i *IPAM) PrefetchPool(subnet netip.Prefix, a netip.Addr) *prefetch.Pool {
 	return i.prefetch.Find(subnet, a)
 }
 
-// Bind tells the subnet's address server, if there is one, which endpoint uses an address. See [prefetch.Stock.Bind].
+// Bind tells the subnet's address server, if there is one, which endpoint uses an address. See [prefetch.Pool.Bind].
 func (i *IPAM) Bind(ctx context.Context, q ipamapi.Request, chosenMAC bool) (labels map[string]string, err error) {
 	ctx, cancel := withResponseMargin(ctx)
 	defer cancel()

@@ -25,7 +25,7 @@ import (
 	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/internal/ipamapi"
-	"github.com/weftnet/weft/ipam/internal/prefetch"
+	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 const (
@@ -209,7 +209,7 @@ func (h serverHost) after(d time.Duration) {
 	h.prefetch.Sync(h.tb.Context())
 }
 
-func (h serverHost) state() *prefetch.Status {
+func (h serverHost) state() *poolstatus.Server {
 	return h.PrefetchPool(siteSubnet, netip.Addr{}).Status()
 }
 

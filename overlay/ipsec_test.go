@@ -114,7 +114,7 @@ func TestIPsecKeyIsAdvertisedOnlyOnceInstalled(t *testing.T) {
 	b.c.syncEncryption(t.Context())
 	list := b.c.Status().Warnings
 	if len(list) != 1 || !strings.Contains(list[0].Reason, "IPsec needs one version of IP") || len(b.ipsec[len(b.ipsec)-1].Peers) != 1 {
-		t.Errorf("troubles %+v", list)
+		t.Errorf("warnings %+v", list)
 	}
 }
 

@@ -103,7 +103,7 @@ func TestNetworkMTUFollowsLoweredUnderlayMTU(t *testing.T) {
 	look(1280)
 	look(1500)
 	if len(b.loweredMTUs) > 0 || len(b.c.Status().Warnings) > 0 {
-		t.Errorf("lowered %q, troubles %+v", b.loweredMTUs, b.c.Status().Warnings)
+		t.Errorf("lowered %q, warnings %+v", b.loweredMTUs, b.c.Status().Warnings)
 	}
 	look(1400)
 	look(1400)
@@ -112,11 +112,11 @@ func TestNetworkMTUFollowsLoweredUnderlayMTU(t *testing.T) {
 	}
 	list := b.c.Status().Warnings
 	if len(list) != 1 || list[0].Reason != "mtu 1440 does not fit into the underlay any more: eth0 carries 1400 and the tunnel adds 50, at most 1350" {
-		t.Errorf("troubles %+v", list)
+		t.Errorf("warnings %+v", list)
 	}
 	look(1500)
 	if own(4242) != 1350 || len(b.c.Status().Warnings) != 0 {
-		t.Errorf("MTU %d, troubles %+v", own(4242), b.c.Status().Warnings)
+		t.Errorf("MTU %d, warnings %+v", own(4242), b.c.Status().Warnings)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestUnderlayMTUTooSmallForIPv6CausesWarning(t *testing.T) {
 	}
 	b.c.Publish(n, nil)
 	u := b.under
-	for _, c := range []struct{ carries, troubles int }{{1500, 0}, {1300, 1}, {1330, 0}} {
+	for _, c := range []struct{ carries, warnings int }{{1500, 0}, {1300, 1}, {1330, 0}} {
 		u.MTU = c.carries
 		now := time.Now()
 		for _, at := range []time.Time{now, now.Add(time.Minute)} {
@@ -138,10 +138,10 @@ func TestUnderlayMTUTooSmallForIPv6CausesWarning(t *testing.T) {
 		}
 		list := b.c.Status().Warnings
 		const reason = "mtu 1450 does not fit into the underlay any more: eth0 carries 1300 and the tunnel adds 50, at most 1250"
-		if len(list) != c.troubles || c.troubles > 0 && list[0].Reason != reason {
-			t.Errorf("%d: troubles %+v", c.carries, list)
+		if len(list) != c.warnings || c.warnings > 0 && list[0].Reason != reason {
+			t.Errorf("%d: warnings %+v", c.carries, list)
 		}
-		if c.troubles > 0 && list[0].Remedy != "raise the MTU of eth0" { // mtu=1250 is not suggested, because it would be rejected
+		if c.warnings > 0 && list[0].Remedy != "raise the MTU of eth0" { // mtu=1250 is not suggested, because it would be rejected
 			t.Errorf("remedy %q", list[0].Remedy)
 		}
 	}

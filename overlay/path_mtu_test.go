@@ -84,7 +84,7 @@ func TestNetworksAdoptPathMTUUnlessConfigured(t *testing.T) {
 		list := b.c.Status().Warnings
 		const reason = "mtu 1440 does not fit into the underlay any more: the path to host b carries 1428 and the tunnel adds 50, at most 1378"
 		if len(list) != 1 || list[0].Reason != reason {
-			t.Errorf("troubles %+v", list)
+			t.Errorf("warnings %+v", list)
 		}
 		n := testNetwork(44)
 		if err := b.c.Admit(t.Context(), &n); err != nil || n.MTU != 1378 {

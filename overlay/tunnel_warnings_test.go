@@ -37,7 +37,7 @@ func TestUnencryptedNetworkAcrossNATIsReported(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if list := b.c.Status().Warnings; len(list) != 1 || list[0].Remedy != tunnelmon.NATRemedy {
-			t.Errorf("troubles %+v", list)
+			t.Errorf("warnings %+v", list)
 		}
 	})
 }

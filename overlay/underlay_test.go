@@ -30,7 +30,7 @@ func TestFirstWorkingUnderlayCarriesTunnels(t *testing.T) {
 	for _, c := range []struct {
 		dead             string
 		underlay, places string
-		troubles         []string
+		warnings         []string
 	}{
 		{"", "198.51.100.1", "[198.51.100.1:7957 192.0.2.1:7957]", []string{"no eth9"}},
 		{"eth1", "192.0.2.1", "[192.0.2.1:7957]", []string{"interface lan has no carrier", "no eth9"}},
@@ -70,9 +70,9 @@ func TestFirstWorkingUnderlayCarriesTunnels(t *testing.T) {
 			t.Errorf("without %q: the token is %s, %v", c.dead, token, err)
 		}
 		list := b.c.Status().Warnings
-		for i, want := range c.troubles {
-			if len(list) != len(c.troubles) || !strings.Contains(list[i].Reason, want) {
-				t.Errorf("without %q: status %+v, want %q", c.dead, list, c.troubles)
+		for i, want := range c.warnings {
+			if len(list) != len(c.warnings) || !strings.Contains(list[i].Reason, want) {
+				t.Errorf("without %q: status %+v, want %q", c.dead, list, c.warnings)
 				break
 			}
 		}

@@ -133,8 +133,8 @@ func (b *fakeHost) takeVPNStep(step vpnStep, member netip.Addr) (got, advice str
 	if list := b.c.vpnElements(encrypted, []netip.Addr{member}); len(list) > 0 {
 		b.t.Errorf("an encrypted network is confined too: %v", list)
 	}
-	for _, trouble := range b.c.Status().Warnings {
-		if _, rest, found := strings.Cut(trouble.Remedy, "`weft set UNDERLAY="); found {
+	for _, warning := range b.c.Status().Warnings {
+		if _, rest, found := strings.Cut(warning.Remedy, "`weft set UNDERLAY="); found {
 			advice, _, _ = strings.Cut(rest, "`")
 		}
 	}

@@ -157,12 +157,12 @@ func TestWireGuardFailureIsReportedUntilFixed(t *testing.T) {
 		}
 	}
 	if list := b.c.Status().Warnings; lines != 1 || len(list) != 1 || !strings.Contains(list[0].Reason, "no buffer space") {
-		t.Errorf("%d lines, troubles %+v", lines, list)
+		t.Errorf("%d lines, warnings %+v", lines, list)
 	}
 	b.encryptErr = nil
 	b.c.syncEncryption(t.Context())
 	if list := b.c.Status().Warnings; len(list) > 0 {
-		t.Errorf("troubles %+v", list)
+		t.Errorf("warnings %+v", list)
 	}
 	b.c.Withdraw(rec)
 	b.c.syncEncryption(t.Context())
@@ -189,7 +189,7 @@ func TestWireGuardPeersAreRemovedWithoutSecret(t *testing.T) {
 		b.c.syncEncryption(t.Context())
 		last := b.wireGuardConfigs[len(b.wireGuardConfigs)-1]
 		if len(last.Peers) != c.peers || last.Port == 0 || (len(b.c.Status().Warnings) == 0) != (c.authentic == nil) {
-			t.Errorf("%v: peers %v, troubles %+v", c.authentic, last.Peers, b.c.Status().Warnings)
+			t.Errorf("%v: peers %v, warnings %+v", c.authentic, last.Peers, b.c.Status().Warnings)
 		}
 	}
 }

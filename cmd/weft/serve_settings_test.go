@@ -65,7 +65,7 @@ func TestServeAppliesNonDefaultSettings(t *testing.T) {
 	for p, what := range map[*servetest.Plugin]string{a: "one", b: "two"} {
 		waittest.For(t, "host "+what+" hears the other at GOSSIP_PORT=7999", func() error {
 			if c := statusOf(t, p).Cluster; len(c.Peers) != 1 || !c.Peers[0].Unreachable.IsZero() {
-				return fmt.Errorf("peers %+v, troubles %+v", c.Peers, c.Warnings)
+				return fmt.Errorf("peers %+v, warnings %+v", c.Peers, c.Warnings)
 			}
 			return nil
 		})

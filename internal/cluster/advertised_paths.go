@@ -14,7 +14,7 @@ type Ways struct {
 	Lacks  []uint64 `json:"lacks,omitempty"`  // hosts to which the advertising host has no direct path
 	Relays []Relay  `json:"relays,omitempty"` // pairs of hosts for which the advertising host relays packets
 	Seen   []SeenAt `json:"seen,omitempty"`   // hosts whose packets come from an address that they do not advertise
-	// Also lists the host's addresses on further underlays, besides the Endpoint of its Cipher, in order of
+	// Also lists the host's addresses on further underlays, besides the Endpoint of its EncryptionPeer, in order of
 	// preference. Unencrypted networks advertise it too, for control messages.
 	Also []netip.AddrPort `json:"also,omitempty"`
 	// Near has the round-trip times to other hosts, while the host needs relays.

@@ -108,9 +108,9 @@ type Warning struct {
 	Seed bool `json:"-"`
 }
 
-// MissingUnderlay returns the warning among troubles that this host has no underlay.
-func MissingUnderlay(troubles []Warning) (Warning, bool) {
-	for _, t := range troubles {
+// MissingUnderlay returns the warning among warnings that this host has no underlay.
+func MissingUnderlay(warnings []Warning) (Warning, bool) {
+	for _, t := range warnings {
 		if t.NoUnderlay {
 			return t, true
 		}

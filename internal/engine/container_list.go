@@ -26,7 +26,7 @@ func (c Client) ListContainers(ctx context.Context) (list []Container, err error
 	}
 	links := legacyLinks(items)
 	for _, item := range items {
-		name := strings.Join(ownName(item.Names), "")
+		name := ownName(item.Names)
 		running := slices.Contains([]string{"running", "paused", "restarting"}, item.State)
 		list = append(list, Container{
 			ID:         item.ID,
@@ -49,7 +49,7 @@ func (c Client) ListContainers(ctx context.Context) (list []Container, err error
 func legacyLinks(items []listedContainer) map[string][]string {
 	links := map[string][]string{}
 	for _, item := range items {
-		target := "/" + strings.Join(ownName(item.Names), "")
+		target := "/" + ownName(item.Names)
 		for _, name := range item.Names {
 			if name != target {
 				owner := path.Dir(name)

@@ -146,7 +146,7 @@ func fetchSnapshot(ctx context.Context, socket string, most int64) (*Engine, err
 	for _, item := range list {
 		c := Container{
 			ID:         item.ID,
-			Name:       strings.Join(ownName(item.Names), ""),
+			Name:       ownName(item.Names),
 			State:      ContainerState{Status: item.State},
 			Config:     ContainerConfig{Image: item.Image},
 			HostConfig: HostConfig{NetworkMode: item.HostConfig.NetworkMode},

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/weftnet/weft/internal/listing"
 )
@@ -46,7 +45,7 @@ type containerSummary struct {
 
 func (c containerSummary) summary(ports []listing.Port) listing.Summary {
 	s := listing.Summary{
-		ID: c.ID, Name: strings.Join(ownName(c.Names), ""), Image: c.Image, State: c.State, Status: c.Status,
+		ID: c.ID, Name: ownName(c.Names), Image: c.Image, State: c.State, Status: c.Status,
 		NetworkMode: c.HostConfig.NetworkMode, Ports: ports,
 	}
 	for _, ep := range c.NetworkSettings.endpoints() {

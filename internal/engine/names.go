@@ -36,7 +36,7 @@ func (n *Names) On(ctx context.Context, network string) (list []listing.Containe
 			if s.Network != network || s.ID == "" {
 				continue
 			}
-			key := s.ID + strings.Join(ownName(c.Names), "") // The key includes the name, because docker rename changes DNSNames.
+			key := s.ID + ownName(c.Names) // The key includes the name, because docker rename changes DNSNames.
 			aliases, known := before[key]
 			if !known {
 				var whole struct{ NetworkSettings networkSettings } // A Container would also hold the labels and the environment.
@@ -48,7 +48,8 @@ func (n *Names) On(ctx context.Context, network string) (list []listing.Containe
 			}
 			now[key] = aliases
 			short := c.ID[:min(len(c.ID), 12)] // Docker lists the short ID among the aliases, but it is of no use to people.
-			names := slices.DeleteFunc(slices.Concat(ownName(c.Names), aliases), func(a string) bool { return a == short })
+			names := append([]string{ownName(c.Names)}, aliases...)
+			names = slices.DeleteFunc(names, func(a string) bool { return a == "" || a == short })
 			list = append(list, listing.Container{ID: c.ID, Endpoint: s.ID, Network: title, Names: names, Health: parseHealth(c.Status)})
 		}
 	}
@@ -78,12 +79,12 @@ func parseHealth(status string) listing.Health {
 	return listing.Healthy
 }
 
-// ownName returns a container's own name. Names with a second slash are the aliases of legacy container links.
-func ownName(names []string) []string {
+// ownName returns a container's own name, or "". Names with a second slash are the aliases of legacy container links.
+func ownName(names []string) string {
 	for _, n := range names {
 		if n = strings.TrimPrefix(n, "/"); !strings.Contains(n, "/") {
-			return []string{n}
+			return n
 		}
 	}
-	return nil
+	return ""
 }

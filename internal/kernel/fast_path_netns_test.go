@@ -128,7 +128,7 @@ func TestFastPathBypassesBridgeOnOneHost(t *testing.T) {
 	}
 	remove(t, k, datapath.State{FastPaths: []datapath.FastPath{second}})
 	if connects(t, ends[1].container, ends[3].container, "10.7.0.3", silence) {
-		t.Error("reached without a shortcut, although the bridge has no ports")
+		t.Error("reached without a fast path, although the bridge has no ports")
 	}
 }
 
@@ -169,7 +169,7 @@ func TestFastPathEntriesOfDeletedLinksAreRemoved(t *testing.T) {
 	rest.Veths, rest.FastPaths = nil, s.FastPaths[:2]
 	stray := owned(t, k).Minus(rest)
 	if len(stray.FastPaths) == 0 {
-		t.Error("nothing is seen of the container's shortcuts")
+		t.Error("nothing is seen of the container's fast paths")
 	}
 	remove(t, k, stray)
 	wantState(t, k, rest)

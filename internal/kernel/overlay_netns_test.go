@@ -438,13 +438,13 @@ func TestOverlayEnsureRepairsDamage(t *testing.T) {
 		"hook does more":         "nft add rule netdev weft wfx0 drop",
 		"hook of a release that left one host's frames to the bridge": `nft flush chain netdev weft wfv0
 			nft add rule netdev weft wfv0 fwd to ether daddr map @away_wfx0 comment '"weft shortcut 1 wfx0"'`,
-		"shortcut gone": "nft delete element netdev weft here_wfx0 '{ 02:42:00:00:00:01 }'",
-		"shortcut elsewhere": "nft delete element netdev weft away_wfx0 '{ 02:42:00:00:00:02 }'; " +
+		"fast path gone": "nft delete element netdev weft here_wfx0 '{ 02:42:00:00:00:01 }'",
+		"fast path elsewhere": "nft delete element netdev weft away_wfx0 '{ 02:42:00:00:00:02 }'; " +
 			"nft add element netdev weft away_wfx0 '{ 02:42:00:00:00:02 : lo }'",
-		"shortcut back": "nft delete element netdev weft here_wfx0 '{ 02:42:00:00:00:01 }'; " +
+		"fast path back": "nft delete element netdev weft here_wfx0 '{ 02:42:00:00:00:01 }'; " +
 			"nft add element netdev weft here_wfx0 '{ 02:42:00:00:00:01 : wfx0 }'",
-		"table of shortcuts": "nft delete table netdev weft",
-		"neighbor ages":      "ip neigh replace 10.7.0.2 lladdr 02:42:00:00:00:02 dev wfb0 nud stale",
+		"table of fast paths": "nft delete table netdev weft",
+		"neighbor ages":       "ip neigh replace 10.7.0.2 lladdr 02:42:00:00:00:02 dev wfb0 nud stale",
 	} {
 		if !inSweep(t, name, "device gone", "entry elsewhere", "neighbor's MAC", "hook idle") {
 			continue
@@ -638,18 +638,18 @@ func TestOverlayFailedEnsureLeavesNothing(t *testing.T) {
 		f    func(*datapath.State)
 		word string
 	}{
-		"bridge":          {how: "ip link add wfb1 type bridge", word: "wfb1"},
-		"device":          {how: "ip link add wfx1 type bridge", word: "wfx1"},
-		"veth":            {how: "ip link add wfv1 type bridge", word: "wfv1"},
-		"forward's link":  {f: func(s *datapath.State) { s.Forwards[2].Link = "none" }, word: "none"},
-		"forward's VTEP":  {f: func(s *datapath.State) { s.Forwards[2].VTEP = netip.Addr{} }, word: "wfx1"},
-		"neighbor's link": {f: func(s *datapath.State) { s.Neighbors[2].Link = "none" }, word: "none"},
-		"neighbor":        {f: func(s *datapath.State) { s.Neighbors[2].Addr = netip.Addr{} }, word: "wfb1"},
-		"shortcut's link": {f: func(s *datapath.State) { s.FastPaths[2].Link = "none" }, word: "none"},
-		"hook's link":     {f: func(s *datapath.State) { s.FastPaths[1].Link = "none" }, word: "none"},
-		"element":         {f: func(s *datapath.State) { s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPublished}) }, word: "published"},
+		"bridge":           {how: "ip link add wfb1 type bridge", word: "wfb1"},
+		"device":           {how: "ip link add wfx1 type bridge", word: "wfx1"},
+		"veth":             {how: "ip link add wfv1 type bridge", word: "wfv1"},
+		"forward's link":   {f: func(s *datapath.State) { s.Forwards[2].Link = "none" }, word: "none"},
+		"forward's VTEP":   {f: func(s *datapath.State) { s.Forwards[2].VTEP = netip.Addr{} }, word: "wfx1"},
+		"neighbor's link":  {f: func(s *datapath.State) { s.Neighbors[2].Link = "none" }, word: "none"},
+		"neighbor":         {f: func(s *datapath.State) { s.Neighbors[2].Addr = netip.Addr{} }, word: "wfb1"},
+		"fast path's link": {f: func(s *datapath.State) { s.FastPaths[2].Link = "none" }, word: "none"},
+		"hook's link":      {f: func(s *datapath.State) { s.FastPaths[1].Link = "none" }, word: "none"},
+		"element":          {f: func(s *datapath.State) { s.Elements = append(s.Elements, datapath.Element{Set: datapath.SetPublished}) }, word: "published"},
 	} {
-		if !inSweep(t, name, "forward's VTEP", "shortcut's link") {
+		if !inSweep(t, name, "forward's VTEP", "fast path's link") {
 			continue
 		}
 		t.Run(name, func(t *testing.T) {

@@ -13,45 +13,45 @@ import (
 const replacedKey = "ipam/replaced-duids"
 
 // AdoptDUID makes another host's DUID this host's. Running containers keep their clients until they restart. It follows
-// [Host.Identify], and only one call may run at a time.
-func (h *Manager) AdoptDUID(ctx context.Context, id []byte) error {
-	if bytes.Equal(id, h.DUID()) {
+// [Manager.Identify], and only one call may run at a time.
+func (m *Manager) AdoptDUID(ctx context.Context, id []byte) error {
+	if bytes.Equal(id, m.DUID()) {
 		return nil
 	}
-	h.duidMu.RLock()
-	replaced := h.replaced.Without(id).With(h.duid)
-	h.duidMu.RUnlock()
+	m.duidMu.RLock()
+	replaced := m.replaced.Without(id).With(m.duid)
+	m.duidMu.RUnlock()
 	records := []store.Record{{Key: duidKey, Value: id}, {Key: replacedKey, Value: replaced.Encode()}}
-	if _, err := h.disk.Write(ctx, store.Batch{Set: records}); err != nil {
+	if _, err := m.disk.Write(ctx, store.Batch{Set: records}); err != nil {
 		return fmt.Errorf("record the DUID: %w", err)
 	}
-	h.setDUID(id, replaced)
+	m.setDUID(id, replaced)
 	return nil
 }
 
-func (h *Manager) setDUID(id []byte, replaced dhcp.DUIDList) {
-	h.duidMu.Lock()
-	defer h.duidMu.Unlock()
-	h.duid = id
-	h.replaced = replaced
+func (m *Manager) setDUID(id []byte, replaced dhcp.DUIDList) {
+	m.duidMu.Lock()
+	defer m.duidMu.Unlock()
+	m.duid = id
+	m.replaced = replaced
 }
 
 // Replaced reports whether this host got a lease before it adopted its present DUID.
-func (h *Manager) Replaced(r Record) bool {
-	h.duidMu.RLock()
-	defer h.duidMu.RUnlock()
-	return len(h.replaced) > 0 && h.replaced.Contains(r.Identity.DUID)
+func (m *Manager) Replaced(r Record) bool {
+	m.duidMu.RLock()
+	defer m.duidMu.RUnlock()
+	return len(m.replaced) > 0 && m.replaced.Contains(r.Identity.DUID)
 }
 
 // retireReplacedLeases makes the saved leases of replaced DUIDs due for release. Their clients never return, and the
 // server would refuse their addresses to the adopted ones. It takes the pool's lock.
-func (b *Table) retireReplacedLeases() {
-	b.Lock()
-	defer b.Unlock()
-	for a, r := range b.saved {
-		if b.manager.Replaced(r.Record) {
+func (t *Table) retireReplacedLeases() {
+	t.Lock()
+	defer t.Unlock()
+	for a, r := range t.saved {
+		if t.manager.Replaced(r.Record) {
 			r.releaseDue = true
-			b.saved[a] = r
+			t.saved[a] = r
 		}
 	}
 }

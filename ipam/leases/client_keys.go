@@ -21,27 +21,27 @@ func NameOf(key string) string {
 }
 
 // InUse reports whether the client with a key has a lease, or is requesting one.
-func (b *Table) InUse(key string) bool { return b.clients[key] }
+func (t *Table) InUse(key string) bool { return t.clients[key] }
 
-// MarkActive notes that the client with a key is requesting a lease.
-func (b *Table) MarkActive(key string) { b.clients[key] = true }
+// MarkActive marks the DHCP client with a key as active: it is requesting a lease.
+func (t *Table) MarkActive(key string) { t.clients[key] = true }
 
 // MarkInactive notes that the client with a key is no longer requesting a lease. The key stays in use if the client has a
 // lease.
-func (b *Table) MarkInactive(key string) {
-	for _, l := range b.leases {
+func (t *Table) MarkInactive(key string) {
+	for _, l := range t.leases {
 		if l.Key == key {
 			return
 		}
 	}
-	delete(b.clients, key)
+	delete(t.clients, key)
 }
 
 // Number returns the lowest number that is not a client's key. In a recreated pool, the first client without a name
 // gets the key 1 again, so that a server with a record of its clients recognizes it.
-func (b *Table) Number() string { return LowestNumber(b.InUse) }
+func (t *Table) Number() string { return LowestNumber(t.InUse) }
 
-// LowestNumber is like [Book.Number], but skips the keys for which unavailable returns true.
+// LowestNumber is like [Table.Number], but skips the keys for which unavailable returns true.
 func LowestNumber(unavailable func(key string) bool) string {
 	for n := 1; ; n++ {
 		if key := fmt.Sprint(n); !unavailable(key) {

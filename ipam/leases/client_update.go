@@ -11,15 +11,15 @@ import (
 )
 
 // Change leases an address again for the same client with its new settings.
-func (b *Table) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Lease) (dhcp.Lease, error) {
-	h, link, a := b.manager, b.link, lease.Address.Addr()
-	got, err := h.Acquire(ctx, link, s, a, b.subnet)
+func (t *Table) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Lease) (dhcp.Lease, error) {
+	h, link, a := t.manager, t.link, lease.Address.Addr()
+	got, err := h.Acquire(ctx, link, s, a, t.subnet)
 	if errors.Is(err, dhcp.ErrRefused) {
 		// A server that identifies clients by the changed setting sees a new client, so release the old lease and
 		// retry.
 		if rerr := h.Release(ctx, link, old, lease); rerr == nil {
-			b.noteReleased(a)
-			got, err = h.Acquire(ctx, link, s, a, b.subnet)
+			t.noteReleased(a)
+			got, err = h.Acquire(ctx, link, s, a, t.subnet)
 		}
 	}
 	if !errors.Is(err, dhcp.ErrRefused) {
@@ -29,7 +29,7 @@ func (b *Table) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Lea
 	if s.MAC == old.MAC {
 		what = "the endpoint's options"
 	}
-	has := b.offeredTo(ctx, s)
+	has := t.offeredTo(ctx, s)
 	if !has.IsValid() {
 		return got, fmt.Errorf("%s: %w", what, err)
 	}
@@ -37,30 +37,30 @@ func (b *Table) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Lea
 		return got, fmt.Errorf("%s: the DHCP server on %s has %s for it, and the engine sent the options only after %s was leased; "+
 			"create the network with --ipam-opt OPTION.CONTAINER=VALUE instead (such as client_id.web=…), "+
 			"and before Docker 29 with --subnet %s --ipam-opt reserve.CONTAINER=%s and the container with --ip %s, too",
-			what, link, has, a, b.subnet, has, has)
+			what, link, has, a, t.subnet, has, has)
 	}
 	return got, &OtherAddressError{Link: link, MAC: s.MAC, Leased: a, Offered: has}
 }
 
 // completeChange follows a refused extension. If the client has changed while no server answered, it does what
-// [Book.Change] would have done: it releases the lease of the former identity, and asks again. It does so after each
+// [Table.Change] would have done: it releases the lease of the former identity, and asks again. It does so after each
 // refusal, because a release may be lost.
-func (b *Table) completeChange(ctx context.Context, l *Lease, refusal error) (dhcp.Lease, error) {
-	b.Lock()
+func (t *Table) completeChange(ctx context.Context, l *Lease, refusal error) (dhcp.Lease, error) {
+	t.Lock()
 	had := l.Record
-	b.Unlock()
+	t.Unlock()
 	client := had.Identity
-	if !b.releaseFormerIdentity(ctx, had, client) {
+	if !t.releaseFormerIdentity(ctx, had, client) {
 		return dhcp.Lease{}, refusal
 	}
 	client.Running = true
-	return b.acquireRefused(ctx, client, had.Lease, refusal)
+	return t.acquireRefused(ctx, client, had.Lease, refusal)
 }
 
 // offeredTo returns the address that a server offers to a client, or the zero Addr. The request names the pool's subnet,
 // by which it finds the LAN if another card has taken the link's name.
-func (b *Table) offeredTo(ctx context.Context, s dhcp.Identity) (a netip.Addr) {
-	_, _ = b.manager.AcquireAfter(ctx, b.link, s, netip.Addr{}, b.subnet, func(offer dhcp.Lease) error {
+func (t *Table) offeredTo(ctx context.Context, s dhcp.Identity) (a netip.Addr) {
+	_, _ = t.manager.AcquireAfter(ctx, t.link, s, netip.Addr{}, t.subnet, func(offer dhcp.Lease) error {
 		a = offer.Address.Addr()
 		return errServerAnswers
 	})
@@ -80,10 +80,10 @@ func (e *OtherAddressError) Error() string {
 }
 
 // noteReleased notes that the lease of an address was released at the server. It takes the pool's lock.
-func (b *Table) noteReleased(a netip.Addr) {
-	b.Lock()
-	defer b.Unlock()
-	if l := b.leases[a]; l != nil {
+func (t *Table) noteReleased(a netip.Addr) {
+	t.Lock()
+	defer t.Unlock()
+	if l := t.leases[a]; l != nil {
 		l.withdraw()
 	}
 }

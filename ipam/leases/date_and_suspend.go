@@ -37,49 +37,49 @@ type suspendCounter struct {
 
 // CountSuspend ages all leases by the time for which the machine was suspended since the last call. Call it before
 // a lease enters or leaves the pools with a date, which already includes that time. It takes the locks of all pools.
-func (h *Manager) CountSuspend() {
-	h.suspend.mu.Lock()
-	defer h.suspend.mu.Unlock()
-	total := h.Asleep()
-	slept := total - h.suspend.counted
-	if h.suspend.begun && slept >= time.Second {
-		for _, b := range h.books() {
-			b.age(func(Record) time.Duration { return slept })
+func (m *Manager) CountSuspend() {
+	m.suspend.mu.Lock()
+	defer m.suspend.mu.Unlock()
+	total := m.Asleep()
+	slept := total - m.suspend.counted
+	if m.suspend.begun && slept >= time.Second {
+		for _, t := range m.tables() {
+			t.age(func(Record) time.Duration { return slept })
 		}
 	}
-	h.suspend.begun = true
-	h.suspend.counted = total
+	m.suspend.begun = true
+	m.suspend.counted = total
 }
 
 // age makes each lease of a pool, in use or saved, older by the time that a function returns for it.
-func (b *Table) age(by func(Record) time.Duration) {
-	b.Lock()
-	defer b.Unlock()
-	for _, l := range b.leases {
+func (t *Table) age(by func(Record) time.Duration) {
+	t.Lock()
+	defer t.Unlock()
+	for _, l := range t.leases {
 		d := by(l.Record)
 		l.Lease.Granted = l.Lease.Granted.Add(-d)
 		l.Next = l.Next.Add(-d)
 	}
-	for a, r := range b.saved {
+	for a, r := range t.saved {
 		r.Lease.Granted = r.Lease.Granted.Add(-by(r.Record))
-		b.saved[a] = r
+		t.saved[a] = r
 	}
 }
 
 // FollowDate corrects the records of all leases if the date was set since the last call, because the next process has
 // only their dates. A lease from an earlier process may turn out to be older than it seemed: a board without a battery
 // boots with the date of its shutdown. Only one call may run at a time.
-func (h *Manager) FollowDate(ctx context.Context) {
-	before, now := h.dateChecked, h.now()
-	h.dateChecked = now
+func (m *Manager) FollowDate(ctx context.Context) {
+	before, now := m.dateChecked, m.now()
+	m.dateChecked = now
 	if clock.Step(before, now) == 0 {
 		return
 	}
-	h.CountSuspend() // A suspend advances the date too.
-	for _, b := range h.books() {
-		b.age(func(r Record) time.Duration { return r.hiddenAge(now) })
-		if err := b.rewriteRecords(ctx); err != nil {
-			h.log.WithField("pool", b.subnet.String()).WithError(err).Debug("recording the leases with the new date failed")
+	m.CountSuspend() // A suspend advances the date too.
+	for _, t := range m.tables() {
+		t.age(func(r Record) time.Duration { return r.hiddenAge(now) })
+		if err := t.rewriteRecords(ctx); err != nil {
+			m.log.WithField("pool", t.subnet.String()).WithError(err).Debug("recording the leases with the new date failed")
 		}
 	}
 }
@@ -94,25 +94,25 @@ func (r Record) hiddenAge(now time.Time) time.Duration {
 
 // rewriteRecords writes the existing records of a pool again. It holds the pool's lock, so that it restores none that a
 // release deletes.
-func (b *Table) rewriteRecords(ctx context.Context) error {
+func (t *Table) rewriteRecords(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTime)
 	defer cancel()
-	b.records.Lock()
-	defer b.records.Unlock()
-	b.Lock()
-	defer b.Unlock()
-	stored, err := b.manager.disk.List(ctx, b.key)
+	t.records.Lock()
+	defer t.records.Unlock()
+	t.Lock()
+	defer t.Unlock()
+	stored, err := t.manager.disk.List(ctx, t.key)
 	if err != nil {
 		return err
 	}
 	var batch store.Batch
 	for _, old := range stored {
-		a, _ := netip.ParseAddr(strings.TrimPrefix(old.Key, b.key)) // The zero Addr has no lease.
-		r, ok := b.Last(a)
-		if !ok || !b.Settled(a) {
+		a, _ := netip.ParseAddr(strings.TrimPrefix(old.Key, t.key)) // The zero Addr has no lease.
+		r, ok := t.Last(a)
+		if !ok || !t.Settled(a) {
 			continue
 		}
-		value, err := json.Marshal(r.withDate(b.manager.now()))
+		value, err := json.Marshal(r.withDate(t.manager.now()))
 		if err != nil {
 			return err
 		}
@@ -121,6 +121,6 @@ func (b *Table) rewriteRecords(ctx context.Context) error {
 	if len(batch.Set) == 0 {
 		return nil
 	}
-	_, err = b.manager.disk.Write(ctx, batch)
+	_, err = t.manager.disk.Write(ctx, batch)
 	return err
 }

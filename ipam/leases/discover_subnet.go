@@ -28,12 +28,12 @@ func NoGateway(subnet netip.Prefix) netip.Prefix {
 // DiscoverSubnet requests an offer from the DHCP server on a link and derives the subnet and router from it. If the
 // user gave the subnet, the server need not reply, and the link need not exist yet. host has the host's addresses on
 // the link. Their mask overrides the server's, because all devices on a LAN need the same mask.
-func (h *Manager) DiscoverSubnet(
+func (m *Manager) DiscoverSubnet(
 	ctx context.Context, link string, client dhcp.Identity, given netip.Prefix, host []netip.Prefix,
 ) (subnet, router netip.Prefix, err error) {
-	l, err := h.probe(ctx, link, client, false)
+	l, err := m.probe(ctx, link, client, false)
 	if err != nil && given.IsValid() {
-		h.log.WithError(err).Warnf("subnet %s is used as given, and has no gateway unless --gateway names one: asking the DHCP server on %s failed",
+		m.log.WithError(err).Warnf("subnet %s is used as given, and has no gateway unless --gateway names one: asking the DHCP server on %s failed",
 			given, link)
 		return given, netip.Prefix{}, nil
 	}
@@ -85,8 +85,8 @@ func discoveryError(link string, err error) error {
 }
 
 // Router queries the DHCP server on a link for the router of a subnet.
-func (h *Manager) Router(ctx context.Context, link string, client dhcp.Identity, subnet netip.Prefix) (netip.Addr, error) {
-	l, err := h.probe(ctx, link, client, subnet.Addr().Is6())
+func (m *Manager) Router(ctx context.Context, link string, client dhcp.Identity, subnet netip.Prefix) (netip.Addr, error) {
+	l, err := m.probe(ctx, link, client, subnet.Addr().Is6())
 	if err != nil {
 		return netip.Addr{}, fmt.Errorf("gateway: %w; or set --gateway", err)
 	}
@@ -104,8 +104,8 @@ const lanBits = 64
 // with the prefix length that the host has, or else /64. The engine compares an automatic subnet with the host's
 // routes, and requests another one forever if they overlap. In that case, DiscoverSubnet6 returns an error, and the
 // user has to give the subnet.
-func (h *Manager) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Identity, host []netip.Prefix) (netip.Prefix, error) {
-	l, err := h.probe(ctx, link, client, true)
+func (m *Manager) DiscoverSubnet6(ctx context.Context, link string, client dhcp.Identity, host []netip.Prefix) (netip.Prefix, error) {
+	l, err := m.probe(ctx, link, client, true)
 	if err != nil {
 		return netip.Prefix{}, discoveryError(link, err)
 	}

@@ -56,12 +56,12 @@ type Manager struct {
 	disk     Disk
 	log      logrus.FieldLogger
 	now      func() time.Time
-	books    func() []*Table
+	tables   func() []*Table
 	hasDUID  bool                        // whether the field duid holds the DUID that is stored on disk
 	grantees *recordtable.Table[grantee] // by address
 
-	carrierChanges map[string]uint32 // by link, at the last [Host.CheckResume]
-	dateChecked    time.Time         // the time of the last [Host.FollowDate]
+	carrierChanges map[string]uint32 // by link, at the last [Manager.CheckResume]
+	dateChecked    time.Time         // the time of the last [Manager.FollowDate]
 	suspend        suspendCounter
 
 	// DeriveDUID returns the DUID for a host without one. If it is nil or returns nil, the DUID is random.
@@ -69,9 +69,9 @@ type Manager struct {
 
 	duidMu   sync.RWMutex  // duidMu guards duid and replaced
 	duid     []byte        // the DUID on disk, or a random one until Identify has run
-	replaced dhcp.DUIDList // see [Host.Replaced]
+	replaced dhcp.DUIDList // see [Manager.Replaced]
 
-	presentNames sync.Map // see [Host.NotePresentName]
+	presentNames sync.Map // see [Manager.NotePresentName]
 	probed       probeOffers
 
 	totalMu sync.Mutex // totalMu guards total
@@ -82,16 +82,16 @@ type Manager struct {
 }
 
 // Total returns the counts of all pools since the process started.
-func (h *Manager) Total() Counts {
-	h.totalMu.Lock()
-	defer h.totalMu.Unlock()
-	return h.total
+func (m *Manager) Total() Counts {
+	m.totalMu.Lock()
+	defer m.totalMu.Unlock()
+	return m.total
 }
 
-// New returns a host that knows nothing of its servers yet. books returns the lease tables of all pools.
-func New(s Servers, d Disk, log logrus.FieldLogger, now func() time.Time, books func() []*Table) *Manager {
+// New returns a manager that knows nothing of its servers yet. tables returns the lease tables of all pools.
+func New(s Servers, d Disk, log logrus.FieldLogger, now func() time.Time, tables func() []*Table) *Manager {
 	return &Manager{
-		Servers: s, Asleep: dhcp.Asleep, disk: d, log: log, now: now, books: books,
+		Servers: s, Asleep: dhcp.Asleep, disk: d, log: log, now: now, tables: tables,
 		duid: dhcp.RandomDUID(), due: make(chan struct{}, 1), unansweredBy: map[serverGroup]silence{},
 		grantees: recordtable.New[grantee](d, grantKeys, now),
 	}
@@ -101,55 +101,55 @@ const duidKey = "ipam/duid"
 
 // Identify makes sure that this host has a DUID, which is created once. Only one call may run at a
 // time.
-func (h *Manager) Identify(ctx context.Context) error {
-	if h.hasDUID {
+func (m *Manager) Identify(ctx context.Context) error {
+	if m.hasDUID {
 		return nil
 	}
-	stored, err := h.read(ctx, duidKey)
+	stored, err := m.read(ctx, duidKey)
 	if err != nil {
 		return err
 	}
 	if stored == nil {
-		return h.createDUID(ctx)
+		return m.createDUID(ctx)
 	}
-	replaced, err := h.read(ctx, replacedKey)
+	replaced, err := m.read(ctx, replacedKey)
 	if err != nil {
 		return err
 	}
-	h.setDUID(stored, dhcp.DecodeDUIDList(replaced))
-	h.hasDUID = true
+	m.setDUID(stored, dhcp.DecodeDUIDList(replaced))
+	m.hasDUID = true
 	return nil
 }
 
-func (h *Manager) createDUID(ctx context.Context) error {
-	if h.DeriveDUID != nil {
-		if id := h.DeriveDUID(); id != nil {
-			h.setDUID(id, nil)
+func (m *Manager) createDUID(ctx context.Context) error {
+	if m.DeriveDUID != nil {
+		if id := m.DeriveDUID(); id != nil {
+			m.setDUID(id, nil)
 		}
 	}
-	err := h.write(ctx, duidKey, h.DUID())
-	h.hasDUID = err == nil
+	err := m.write(ctx, duidKey, m.DUID())
+	m.hasDUID = err == nil
 	return err
 }
 
-// DUID returns this host's DUID, once [Host.Identify] has run.
-func (h *Manager) DUID() []byte {
-	h.duidMu.RLock()
-	defer h.duidMu.RUnlock()
-	return h.duid
+// DUID returns this host's DUID, once [Manager.Identify] has run.
+func (m *Manager) DUID() []byte {
+	m.duidMu.RLock()
+	defer m.duidMu.RUnlock()
+	return m.duid
 }
 
 // read returns the value of a record, or nil if it is missing.
-func (h *Manager) read(ctx context.Context, key string) ([]byte, error) {
-	list, err := h.disk.List(ctx, key)
+func (m *Manager) read(ctx context.Context, key string) ([]byte, error) {
+	list, err := m.disk.List(ctx, key)
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
 	return list[0].Value, nil
 }
 
-func (h *Manager) write(ctx context.Context, key string, value []byte) error {
-	_, err := h.disk.Write(ctx, store.Batch{Set: []store.Record{{Key: key, Value: value}}})
+func (m *Manager) write(ctx context.Context, key string, value []byte) error {
+	_, err := m.disk.Write(ctx, store.Batch{Set: []store.Record{{Key: key, Value: value}}})
 	return err
 }
 
@@ -183,9 +183,9 @@ func IAID(space, key string) uint32 {
 
 // Client returns the DHCP client for a lease of a space. On this host, the same key means the same client, with the
 // same MAC address unless one is given. With a [SlotOrigin], that holds for all hosts.
-func (h *Manager) Client(space, key string, mac [6]byte) dhcp.Identity {
+func (m *Manager) Client(space, key string, mac [6]byte) dhcp.Identity {
 	sum := clientHash(space, key)
-	s := dhcp.Identity{MAC: mac, IAID: IAID(space, key), DUID: h.DUID()}
+	s := dhcp.Identity{MAC: mac, IAID: IAID(space, key), DUID: m.DUID()}
 	if IsSlotOrigin(space) {
 		s.DUID = slotDUID(key)
 	}

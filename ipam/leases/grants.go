@@ -35,18 +35,18 @@ func granteeOf(client dhcp.Identity) grantee {
 func (g grantee) is(client dhcp.Identity) bool { return reflect.DeepEqual(g, granteeOf(client)) }
 
 // RecordGrant records that a server has granted an address to a client. A failure is only logged.
-func (h *Manager) RecordGrant(ctx context.Context, a netip.Addr, client dhcp.Identity) {
-	if !a.Is4() || h.grantees.Get(a.String()).is(client) {
+func (m *Manager) RecordGrant(ctx context.Context, a netip.Addr, client dhcp.Identity) {
+	if !a.Is4() || m.grantees.Get(a.String()).is(client) {
 		return
 	}
-	if err := h.grantees.Put(ctx, a.String(), granteeOf(client)); err != nil {
-		h.log.WithError(err).Debugf("recording the client of %s failed; the next renewal repeats it", a)
+	if err := m.grantees.Put(ctx, a.String(), granteeOf(client)); err != nil {
+		m.log.WithError(err).Debugf("recording the client of %s failed; the next renewal repeats it", a)
 	}
 }
 
 // formerIdentity returns a lease with the identity that it was granted to, if that is known and is not that of client.
-func (h *Manager) formerIdentity(r Record, client dhcp.Identity) (former Record, ok bool) {
-	g := h.grantees.Get(r.Lease.Address.Addr().String())
+func (m *Manager) formerIdentity(r Record, client dhcp.Identity) (former Record, ok bool) {
+	g := m.grantees.Get(r.Lease.Address.Addr().String())
 	ofThisLease := g.DUID != nil && g.IAID == r.Identity.IAID && bytes.Equal(g.DUID, r.Identity.DUID)
 	if !ofThisLease || g.is(client) {
 		return Record{}, false
@@ -59,18 +59,18 @@ func (h *Manager) formerIdentity(r Record, client dhcp.Identity) (former Record,
 }
 
 // GrantedToOther reports whether a lease is known to be granted to another identity than that of a client.
-func (h *Manager) GrantedToOther(r Record, client dhcp.Identity) bool {
-	_, ok := h.formerIdentity(r, client)
+func (m *Manager) GrantedToOther(r Record, client dhcp.Identity) bool {
+	_, ok := m.formerIdentity(r, client)
 	return ok
 }
 
 // releaseFormerIdentity releases a lease that was granted to another identity than that of a client, and waits until
 // the server can grant it again. It reports whether it has sent a release.
-func (b *Table) releaseFormerIdentity(ctx context.Context, r Record, client dhcp.Identity) bool {
-	former, ok := b.manager.formerIdentity(r, client)
+func (t *Table) releaseFormerIdentity(ctx context.Context, r Record, client dhcp.Identity) bool {
+	former, ok := t.manager.formerIdentity(r, client)
 	if ok {
-		b.manager.sendEnd(ctx, b.link, &Lease{Record: former})
-		b.manager.AwaitRelease(ctx, r.Lease.Address.Addr())
+		t.manager.sendEnd(ctx, t.link, &Lease{Record: former})
+		t.manager.AwaitRelease(ctx, r.Lease.Address.Addr())
 	}
 	return ok
 }

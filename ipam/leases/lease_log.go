@@ -9,15 +9,15 @@ import (
 )
 
 // logNew logs a lease that a server has just granted.
-func (b *Table) logNew(r Record) {
-	b.manager.log.WithField("pool", b.subnet.String()).Infof("new lease of %s for %s: %s", r.subject(), r.Lease.Valid, r.parameters())
+func (t *Table) logNew(r Record) {
+	t.manager.log.WithField("pool", t.subnet.String()).Infof("new lease of %s for %s: %s", r.subject(), r.Lease.Valid, r.parameters())
 }
 
 // LogChange logs a lease if more than its times has changed. It needs no lock.
-func (b *Table) LogChange(before, now Record) {
+func (t *Table) LogChange(before, now Record) {
 	was, is := before.parameters(), now.parameters()
 	if is != was {
-		b.manager.log.WithField("pool", b.subnet.String()).Infof("changed lease of %s: %s; before: %s", now.subject(), is, was)
+		t.manager.log.WithField("pool", t.subnet.String()).Infof("changed lease of %s: %s; before: %s", now.subject(), is, was)
 	}
 }
 

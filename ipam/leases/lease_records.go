@@ -105,14 +105,14 @@ func (c *Counts) add(o Counts) {
 }
 
 // countLocked adds events to the counts of the pool and of the host; the pool's lock is held.
-func (b *Table) countLocked(events Counts) {
-	b.Counts.add(events)
-	b.manager.totalMu.Lock()
-	defer b.manager.totalMu.Unlock()
-	b.manager.total.add(events)
+func (t *Table) countLocked(events Counts) {
+	t.Counts.add(events)
+	t.manager.totalMu.Lock()
+	defer t.manager.totalMu.Unlock()
+	t.manager.total.add(events)
 }
 
-// Pool is the address pool whose leases a [Book] holds. Its lock guards the Book.
+// Pool is the address pool whose leases a [Table] holds. Its lock guards the Table.
 type Pool interface {
 	sync.Locker
 	// Settled reports whether an address is neither being assigned nor being released. The lock
@@ -160,37 +160,37 @@ type Table struct {
 	warnedRouter   netip.Addr
 }
 
-// Book returns an empty lease table for a pool. id names the pool in records. spared is a part of the subnet that the
+// NewTable returns an empty lease table for a pool. id names the pool in records. spared is a part of the subnet that the
 // server should not assign.
-func (h *Manager) Book(p Pool, link, id string, subnet, spared netip.Prefix) *Table {
+func (m *Manager) NewTable(p Pool, link, id string, subnet, spared netip.Prefix) *Table {
 	return &Table{
-		Pool: p, link: link, subnet: subnet, manager: h, key: keys + id + "/", saved: map[netip.Addr]savedLease{},
+		Pool: p, link: link, subnet: subnet, manager: m, key: keys + id + "/", saved: map[netip.Addr]savedLease{},
 		Fallback: space.Pool{Prefix: subnet}.WithRange(netipx.RangeOfPrefix(spared)),
 		leases:   map[netip.Addr]*Lease{}, clients: map[string]bool{}, declined: map[netip.Addr]declined{}, extendSlots: make(chan struct{}, extendAtOnce),
 	}
 }
 
 // At returns the lease of an address, or nil.
-func (b *Table) At(a netip.Addr) *Lease {
-	if b == nil {
+func (t *Table) At(a netip.Addr) *Lease {
+	if t == nil {
 		return nil
 	}
-	return b.leases[a]
+	return t.leases[a]
 }
 
 // All returns all leases.
-func (b *Table) All() []*Lease {
-	if b == nil {
+func (t *Table) All() []*Lease {
+	if t == nil {
 		return nil
 	}
-	return slices.Collect(maps.Values(b.leases))
+	return slices.Collect(maps.Values(t.leases))
 }
 
 // Add stores the lease of an address, in place of a saved one.
-func (b *Table) Add(l *Lease) {
-	delete(b.saved, l.Lease.Address.Addr())
-	b.leases[l.Lease.Address.Addr()] = l
-	b.MarkActive(l.Key)
+func (t *Table) Add(l *Lease) {
+	delete(t.saved, l.Lease.Address.Addr())
+	t.leases[l.Lease.Address.Addr()] = l
+	t.MarkActive(l.Key)
 }
 
 // Check returns an error if a record of this package cannot be decoded.
@@ -202,18 +202,18 @@ func Check(r store.Record) error {
 }
 
 // Load reads the leases on disk, by pool ID.
-func (h *Manager) Load(ctx context.Context) (map[string][]*Lease, error) {
-	if err := h.grantees.Load(ctx); err != nil {
+func (m *Manager) Load(ctx context.Context) (map[string][]*Lease, error) {
+	if err := m.grantees.Load(ctx); err != nil {
 		return nil, err
 	}
-	list, err := h.disk.List(ctx, keys)
+	list, err := m.disk.List(ctx, keys)
 	if err != nil {
 		return nil, err
 	}
-	h.dateChecked = h.now()
+	m.dateChecked = m.now()
 	all := map[string][]*Lease{}
 	for _, r := range list {
-		l := &Lease{Loaded: true, acknowledged: true, unconfirmed: h.Rebooted}
+		l := &Lease{Loaded: true, acknowledged: true, unconfirmed: m.Rebooted}
 		if err := store.Decode(r.Key, r.Value, &l.Record); err != nil {
 			return nil, err
 		}
@@ -225,7 +225,7 @@ func (h *Manager) Load(ctx context.Context) (map[string][]*Lease, error) {
 			l.unconfirmed = true
 			l.LastError = "not confirmed yet: its container started while no DHCP server answered"
 		}
-		l.resume(h.now())
+		l.resume(m.now())
 		all[id] = append(all[id], l)
 	}
 	return all, nil
@@ -242,25 +242,25 @@ func (l *Lease) resume(now time.Time) {
 }
 
 // Put writes a lease to disk. The pool has marked the address as busy, so nobody else writes this record.
-func (b *Table) Put(ctx context.Context, l *Lease) error {
-	b.records.RLock()
-	defer b.records.RUnlock()
-	return b.writeLocked(ctx, l)
+func (t *Table) Put(ctx context.Context, l *Lease) error {
+	t.records.RLock()
+	defer t.records.RUnlock()
+	return t.writeLocked(ctx, l)
 }
 
-// writeLocked writes a lease to disk. b.records is locked.
-func (b *Table) writeLocked(ctx context.Context, l *Lease) error {
-	b.Lock()
-	key := b.key + l.Lease.Address.Addr().String()
-	v, err := json.Marshal(l.withDate(b.manager.now()))
-	b.Unlock()
+// writeLocked writes a lease to disk. t.records is locked.
+func (t *Table) writeLocked(ctx context.Context, l *Lease) error {
+	t.Lock()
+	key := t.key + l.Lease.Address.Addr().String()
+	v, err := json.Marshal(l.withDate(t.manager.now()))
+	t.Unlock()
 	if err != nil {
 		return err
 	}
-	return b.manager.write(ctx, key, v)
+	return t.manager.write(ctx, key, v)
 }
 
 // Delete deletes the record of a lease.
-func (b *Table) Delete(ctx context.Context, a netip.Addr) error {
-	return b.manager.disk.Delete(ctx, b.key+a.String())
+func (t *Table) Delete(ctx context.Context, a netip.Addr) error {
+	return t.manager.disk.Delete(ctx, t.key+a.String())
 }

@@ -20,7 +20,7 @@ func (*stubPool) Unused() func(netip.Addr) bool { return nil }
 // weft requests no more leases per second than a server can handle.
 func TestRenewSoonLimitsRenewalsPerSecond(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	b := new(Manager).Book(new(stubPool), "lan0", "p", netip.MustParsePrefix("10.77.0.0/24"), netip.Prefix{})
+	b := new(Manager).NewTable(new(stubPool), "lan0", "p", netip.MustParsePrefix("10.77.0.0/24"), netip.Prefix{})
 	for n := range 3 * extendAtOnce {
 		a := netip.AddrFrom4([4]byte{10, 77, 0, byte(100 + n)})
 		b.Add(&Lease{Record: Record{Lease: dhcp.Lease{Address: netip.PrefixFrom(a, 24)}}, Next: now.Add(time.Hour)})
@@ -45,7 +45,7 @@ func TestRenewSoonLimitsRenewalsPerSecond(t *testing.T) {
 // A request without a reply is retried after half of the time until T2 and, after T2, half of the time until expiry.
 func TestRenewalRetriesAfterHalfOfRemainingTime(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	b := (&Manager{now: func() time.Time { return now }}).Book(new(stubPool), "lan0", "p", netip.MustParsePrefix("10.77.0.0/24"), netip.Prefix{})
+	b := (&Manager{now: func() time.Time { return now }}).NewTable(new(stubPool), "lan0", "p", netip.MustParsePrefix("10.77.0.0/24"), netip.Prefix{})
 	for age, want := range map[time.Duration]time.Duration{
 		30 * time.Minute: 10 * time.Minute, 49 * time.Minute: time.Minute, 50 * time.Minute: 5 * time.Minute, 59 * time.Minute: time.Minute,
 	} {

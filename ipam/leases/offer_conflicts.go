@@ -26,70 +26,70 @@ const (
 
 // Acquire leases an address for a client. It calls first with the offer; if first returns an error, the offer is not
 // accepted. The timeout is shorter if the link's servers recently failed to reply.
-func (b *Table) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
-	h, six := b.manager, b.subnet.Addr().Is6()
+func (t *Table) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
+	h, six := t.manager, t.subnet.Addr().Is6()
 	h.CountSuspend() // The new lease must not age by it, and an idle one may be used if this request fails.
-	short := s.Patience == 0 && h.unansweredLately(b.link, six)
+	short := s.Patience == 0 && h.unansweredLately(t.link, six)
 	if short {
 		s.Patience = shortTimeout
 	}
-	if six && b.leaseIsOptional() {
+	if six && t.leaseIsOptional() {
 		short = true
 		s.Patience = optionalTimeout
 	}
 	var l dhcp.Lease
-	b.retireReplacedLeases()
-	h.turnDownProbeOffer(ctx, b.link, s, want)
-	err := b.sendDueReleases(ctx, s, want)
+	t.retireReplacedLeases()
+	h.turnDownProbeOffer(ctx, t.link, s, want)
+	err := t.sendDueReleases(ctx, s, want)
 	if err == nil {
-		l, err = h.AcquireAfter(ctx, b.link, s, want, b.subnet, first)
+		l, err = h.AcquireAfter(ctx, t.link, s, want, t.subnet, first)
 	}
 	if err == nil {
-		h.forgetProbeOffer(b.link, l.Address.Addr()) // a server that grants the address holds no offer of it
+		h.forgetProbeOffer(t.link, l.Address.Addr()) // a server that grants the address holds no offer of it
 	}
-	h.noteAnswer(b.link, six, err, short)
-	b.forgetIfPrefixChanged(ctx, err)
+	h.noteAnswer(t.link, six, err, short)
+	t.forgetIfPrefixChanged(ctx, err)
 	// Containers keep the network's mask even if the server now sends another: a wider mask would hide a container's
 	// other networks.
-	if err == nil && !six && l.Address.Bits() != b.subnet.Bits() && !l.Address.IsSingleIP() {
-		h.log.WithField("pool", b.subnet.String()).Warnf("the DHCP server %s gives %s the mask of %s: containers keep the network's mask",
+	if err == nil && !six && l.Address.Bits() != t.subnet.Bits() && !l.Address.IsSingleIP() {
+		h.log.WithField("pool", t.subnet.String()).Warnf("the DHCP server %s gives %s the mask of %s: containers keep the network's mask",
 			l.Server, l.Address.Addr(), l.Address.Masked())
 	}
 	return l, err
 }
 
 // Granted counts and logs a lease that a container got.
-func (b *Table) Granted(l dhcp.Lease) {
+func (t *Table) Granted(l dhcp.Lease) {
 	granted := Record{Lease: l}
-	b.Lock()
-	b.countLocked(Counts{Granted: 1})
-	b.optionalUntil = time.Time{}
-	if held := b.leases[l.Address.Addr()]; held != nil {
+	t.Lock()
+	t.countLocked(Counts{Granted: 1})
+	t.optionalUntil = time.Time{}
+	if held := t.leases[l.Address.Addr()]; held != nil {
 		granted = held.Record
 		held.acknowledged = true
-		delete(b.declined, l.Address.Addr()) // if the device is still there, the probe finds it again
+		delete(t.declined, l.Address.Addr()) // if the device is still there, the probe finds it again
 	}
-	b.Unlock()
-	b.logNew(granted)
-	b.warnOfChanges(dhcp.Lease{}, l)
+	t.Unlock()
+	t.logNew(granted)
+	t.warnOfChanges(dhcp.Lease{}, l)
 }
 
 // warnOfChanges warns the administrator, once per network, if the server assigns an address from the range
 // that it should leave alone, or names another router than before. before is the lease that was
 // extended, or zero for a new one.
-func (b *Table) warnOfChanges(before, l dhcp.Lease) {
+func (t *Table) warnOfChanges(before, l dhcp.Lease) {
 	a := l.Address.Addr()
-	b.Lock()
-	inside := b.Fallback.Bounds().Contains(a) && !b.warnedFallback
-	moved := before.Router.IsValid() && l.Router.IsValid() && l.Router != before.Router && l.Router != b.warnedRouter
-	b.warnedFallback = b.warnedFallback || inside
+	t.Lock()
+	inside := t.Fallback.Bounds().Contains(a) && !t.warnedFallback
+	moved := before.Router.IsValid() && l.Router.IsValid() && l.Router != before.Router && l.Router != t.warnedRouter
+	t.warnedFallback = t.warnedFallback || inside
 	if moved {
-		b.warnedRouter = l.Router
+		t.warnedRouter = l.Router
 	}
-	b.Unlock()
-	log := b.manager.log.WithField("pool", b.subnet.String())
+	t.Unlock()
+	log := t.manager.log.WithField("pool", t.subnet.String())
 	if inside {
-		log.Warnf("the DHCP server has leased %s, which is in dhcp_fallback=%s; exclude that range from the server's", a, b.Fallback.RangeText())
+		log.Warnf("the DHCP server has leased %s, which is in dhcp_fallback=%s; exclude that range from the server's", a, t.Fallback.RangeText())
 	}
 	if moved {
 		log.Warnf("the DHCP server now names router %s, before it was %s: running containers keep their gateway; see weft doctor",
@@ -98,58 +98,58 @@ func (b *Table) warnOfChanges(before, l dhcp.Lease) {
 }
 
 // Taken returns an error that says why an offer cannot be used. If no container has the address, this host keeps it for
-// its network, and declines it. Otherwise, Taken is like [Book.TakenBy].
-func (b *Table) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) error {
-	if in, l := b.manager.Find(offer.Address.Addr(), b.Beside); in != nil {
-		return b.TakenBy(ctx, l, to, offer)
+// its network, and declines it. Otherwise, Taken is like [Table.TakenBy].
+func (t *Table) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) error {
+	if in, l := t.manager.Find(offer.Address.Addr(), t.Beside); in != nil {
+		return t.TakenBy(ctx, l, to, offer)
 	}
 	// Without a decline, a new router would offer the old one's address again and again.
-	_ = b.manager.Decline(ctx, b.link, to, offer) // if this fails, the error below says what is wrong
-	return b.takenError(offer, "which this host keeps for its network")
+	_ = t.manager.Decline(ctx, t.link, to, offer) // if this fails, the error below says what is wrong
+	return t.takenError(offer, "which this host keeps for its network")
 }
 
 // TakenBy returns an error that says that another container has an offered address, with the lease l. It turns the
 // offer down and renews that server's leases, so that the server knows them again. It skips that if the container got
 // its lease only just now: a server offers one address to many clients that send requests at the same time.
-func (b *Table) TakenBy(ctx context.Context, l Record, to dhcp.Identity, offer dhcp.Lease) error {
-	h, a := b.manager, offer.Address.Addr()
+func (t *Table) TakenBy(ctx context.Context, l Record, to dhcp.Identity, offer dhcp.Lease) error {
+	h, a := t.manager, offer.Address.Addr()
 	known := offer.Granted.Add(-crossing)
 	switch {
 	case l.Lease.Granted.After(known):
 	case fromOtherServer(l.Lease, offer): // the offering server may have replaced the granting one, so renew the lease to find out
-		h.renewSoon(b.link, func(o *Lease) bool { return o.Lease.Address.Addr() == a })
+		h.renewSoon(t.link, func(o *Lease) bool { return o.Lease.Address.Addr() == a })
 	default:
 		if !sameClient(to, l.Identity) {
-			_ = h.TurnDown(ctx, b.link, to, offer) // if turning the offer down fails, the leases are still renewed
+			_ = h.TurnDown(ctx, t.link, to, offer) // if turning the offer down fails, the leases are still renewed
 		}
-		h.relearn(ctx, b.link, func(o *Lease) bool {
+		h.relearn(ctx, t.link, func(o *Lease) bool {
 			return !o.Pending() && !fromOtherServer(o.Lease, offer) && !o.Lease.Granted.After(known)
 		})
 	}
-	return b.takenError(offer, "which "+l.Who()+" has")
+	return t.takenError(offer, "which "+l.Who()+" has")
 }
 
-func (b *Table) takenError(offer dhcp.Lease, holder string) error {
+func (t *Table) takenError(offer dhcp.Lease, holder string) error {
 	return fmt.Errorf("%w: %s offers %s, %s: it has lost its leases, or another server on %s does not know of them; start the container again",
-		dhcp.ErrNoOffer, offer.Server, offer.Address.Addr(), holder, b.link)
+		dhcp.ErrNoOffer, offer.Server, offer.Address.Addr(), holder, t.link)
 }
 
 // Find returns the lease of an address and its lease table, among the tables for which match returns true. The table is
 // nil if there is no such lease.
-func (h *Manager) Find(a netip.Addr, match func(*Table) bool) (*Table, Record) {
-	for _, b := range h.books() {
-		if r, ok := b.find(a, match); ok {
-			return b, r
+func (m *Manager) Find(a netip.Addr, match func(*Table) bool) (*Table, Record) {
+	for _, t := range m.tables() {
+		if r, ok := t.find(a, match); ok {
+			return t, r
 		}
 	}
 	return nil, Record{}
 }
 
-// find is [Host.Find] for one lease table. It calls match with the pool's lock held.
-func (b *Table) find(a netip.Addr, match func(*Table) bool) (Record, bool) {
-	b.Lock()
-	defer b.Unlock()
-	if l := b.leases[a]; l != nil && match(b) {
+// find is [Manager.Find] for one lease table. It calls match with the pool's lock held.
+func (t *Table) find(a netip.Addr, match func(*Table) bool) (Record, bool) {
+	t.Lock()
+	defer t.Unlock()
+	if l := t.leases[a]; l != nil && match(t) {
 		return l.Record, true
 	}
 	return Record{}, false
@@ -157,7 +157,7 @@ func (b *Table) find(a netip.Addr, match func(*Table) bool) (Record, bool) {
 
 // Beside reports whether two lease tables belong to the same link. The networks of one LAN have a pool each, which the
 // server does not distinguish.
-func (b *Table) Beside(o *Table) bool { return b.manager.SameLink(b.link, o.link) }
+func (t *Table) Beside(o *Table) bool { return t.manager.SameLink(t.link, o.link) }
 
 // sameServer reports whether two leases or offers come from one server.
 func sameServer(a, b dhcp.Lease) bool {
@@ -165,7 +165,7 @@ func sameServer(a, b dhcp.Lease) bool {
 }
 
 // fromOtherServer reports whether another server than the offering one has granted a lease. No server has granted that
-// of [Book.Assume].
+// of [Table.Assume].
 func fromOtherServer(l, offer dhcp.Lease) bool {
 	hasServer := l.Server.IsValid() || len(l.ServerDUID) > 0
 	return hasServer && !sameServer(l, offer)
@@ -186,33 +186,33 @@ func (r Record) Who() string {
 }
 
 // relearn requests the matching leases of a link anew: a server loses them together, and would offer one taken address
-// after the other. [Host.ExtendDue] retries requests that get no reply in time.
-func (h *Manager) relearn(ctx context.Context, link string, which func(*Lease) bool) {
+// after the other. [Manager.ExtendDue] retries requests that get no reply in time.
+func (m *Manager) relearn(ctx context.Context, link string, which func(*Lease) bool) {
 	ctx, cancel := context.WithTimeout(ctx, relearnTime)
 	defer cancel()
 	var requests sync.WaitGroup
-	for _, b := range h.books() {
-		if h.SameLink(b.link, link) {
-			b.relearn(ctx, which, &requests)
+	for _, t := range m.tables() {
+		if m.SameLink(t.link, link) {
+			t.relearn(ctx, which, &requests)
 		}
 	}
 	requests.Wait()
 }
 
 // relearn starts to request the matching leases of one pool anew, and adds the requests to the wait group.
-func (b *Table) relearn(ctx context.Context, which func(*Lease) bool, requests *sync.WaitGroup) {
-	b.Lock()
-	defer b.Unlock()
-	for a, l := range b.leases {
+func (t *Table) relearn(ctx context.Context, which func(*Lease) bool, requests *sync.WaitGroup) {
+	t.Lock()
+	defer t.Unlock()
+	for a, l := range t.leases {
 		switch done := l.extending; {
-		case !b.Settled(a) || !which(l): // skip leases that are being assigned or released, or that the server knows
+		case !t.Settled(a) || !which(l): // skip leases that are being assigned or released, or that the server knows
 		case done != nil && !l.lostByServer: // a server that is not authoritative would never answer this renewal
-			l.lostByServer, l.Next = true, b.manager.now()
+			l.lostByServer, l.Next = true, t.manager.now()
 			l.stop()
 			requests.Go(func() {
 				select {
 				case <-done:
-					b.relearn(ctx, func(o *Lease) bool { return o == l && o.lostByServer }, requests)
+					t.relearn(ctx, func(o *Lease) bool { return o == l && o.lostByServer }, requests)
 				case <-ctx.Done():
 				}
 			})
@@ -224,8 +224,8 @@ func (b *Table) relearn(ctx context.Context, which func(*Lease) bool, requests *
 				}
 			})
 		default:
-			l.lostByServer, l.Next = true, b.manager.now()
-			requests.Go(b.extending(ctx, l))
+			l.lostByServer, l.Next = true, t.manager.now()
+			requests.Go(t.extending(ctx, l))
 		}
 	}
 }

@@ -10,15 +10,15 @@ const (
 )
 
 // NoteStartWithoutLease records that a container has started although it got no lease.
-func (b *Table) NoteStartWithoutLease() {
-	if now := b.manager.now(); !now.Before(b.optionalUntil) {
-		b.optionalUntil = now.Add(optionalTime)
+func (t *Table) NoteStartWithoutLease() {
+	if now := t.manager.now(); !now.Before(t.optionalUntil) {
+		t.optionalUntil = now.Add(optionalTime)
 	}
 }
 
 // leaseIsOptional reports whether a request waits for only optionalTimeout. It takes the pool's lock.
-func (b *Table) leaseIsOptional() bool {
-	b.Lock()
-	defer b.Unlock()
-	return b.manager.now().Before(b.optionalUntil)
+func (t *Table) leaseIsOptional() bool {
+	t.Lock()
+	defer t.Unlock()
+	return t.manager.now().Before(t.optionalUntil)
 }

@@ -30,42 +30,42 @@ type probeOffers struct {
 }
 
 // probe requests an offer, and remembers it.
-func (h *Manager) probe(ctx context.Context, link string, client dhcp.Identity, six bool) (dhcp.Lease, error) {
-	lease, err := h.Offer(ctx, link, client, six)
+func (m *Manager) probe(ctx context.Context, link string, client dhcp.Identity, six bool) (dhcp.Lease, error) {
+	lease, err := m.Offer(ctx, link, client, six)
 	if err != nil || six {
 		return lease, err
 	}
-	h.probed.mu.Lock()
-	defer h.probed.mu.Unlock()
-	if h.probed.byLink == nil {
-		h.probed.byLink = map[string]probeOffer{}
+	m.probed.mu.Lock()
+	defer m.probed.mu.Unlock()
+	if m.probed.byLink == nil {
+		m.probed.byLink = map[string]probeOffer{}
 	}
-	h.probed.byLink[link] = probeOffer{client: client, lease: lease, received: h.now()}
+	m.probed.byLink[link] = probeOffer{client: client, lease: lease, received: m.now()}
 	return lease, nil
 }
 
 // forgetProbeOffer forgets that an address was offered to a probe on a link. It returns the offer if the server may
 // still hold it.
-func (h *Manager) forgetProbeOffer(link string, a netip.Addr) (offer probeOffer, held bool) {
-	h.probed.mu.Lock()
-	defer h.probed.mu.Unlock()
-	for name, offer := range h.probed.byLink {
-		if offer.lease.Address.Addr() == a && h.SameLink(name, link) {
-			delete(h.probed.byLink, name)
-			return offer, h.now().Sub(offer.received) < offerHeld
+func (m *Manager) forgetProbeOffer(link string, a netip.Addr) (offer probeOffer, held bool) {
+	m.probed.mu.Lock()
+	defer m.probed.mu.Unlock()
+	for name, offer := range m.probed.byLink {
+		if offer.lease.Address.Addr() == a && m.SameLink(name, link) {
+			delete(m.probed.byLink, name)
+			return offer, m.now().Sub(offer.received) < offerHeld
 		}
 	}
 	return probeOffer{}, false
 }
 
 // turnDownProbeOffer frees an address that a client is about to request, if the server holds it for a probe.
-func (h *Manager) turnDownProbeOffer(ctx context.Context, link string, client dhcp.Identity, want netip.Addr) {
-	offer, held := h.forgetProbeOffer(link, want)
+func (m *Manager) turnDownProbeOffer(ctx context.Context, link string, client dhcp.Identity, want netip.Addr) {
+	offer, held := m.forgetProbeOffer(link, want)
 	if !held || sameClient(offer.client, client) {
 		return
 	}
 	// Behind DHCP snooping, a probe names the host's MAC address. A release that did so could end the host's own lease.
 	offer.client.Probe = false
 	offer.client.Gone = true
-	_ = h.TurnDown(ctx, link, offer.client, offer.lease) // after a failure, the request reports the server's refusal
+	_ = m.TurnDown(ctx, link, offer.client, offer.lease) // after a failure, the request reports the server's refusal
 }

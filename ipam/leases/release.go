@@ -18,72 +18,72 @@ const (
 // Release ends the use of a lease. It is saved if needed returns true, or if no server has confirmed it: after a
 // power cut, the engine releases every address just before it starts the containers again. Otherwise, it is released
 // at the server, or declined after a conflict, and deleted.
-func (b *Table) Release(ctx context.Context, l *Lease, needed func() bool) {
-	b.release(ctx, l, needed, false)
+func (t *Table) Release(ctx context.Context, l *Lease, needed func() bool) {
+	t.release(ctx, l, needed, false)
 }
 
-// ReleaseGenerated is like [Book.Release], but releases the lease at the server even if it is saved. The container is
+// ReleaseGenerated is like [Table.Release], but releases the lease at the server even if it is saved. The container is
 // probably gone. If it is not, as at a reboot, it can still start while no server replies.
-func (b *Table) ReleaseGenerated(ctx context.Context, l *Lease, needed func() bool) {
-	b.release(ctx, l, needed, true)
+func (t *Table) ReleaseGenerated(ctx context.Context, l *Lease, needed func() bool) {
+	t.release(ctx, l, needed, true)
 }
 
-func (b *Table) release(ctx context.Context, l *Lease, needed func() bool, generatedName bool) {
-	b.StopExtending(l)
+func (t *Table) release(ctx context.Context, l *Lease, needed func() bool, generatedName bool) {
+	t.StopExtending(l)
 	if l.Pending() {
-		b.dropPending(ctx, l)
+		t.dropPending(ctx, l)
 		return
 	}
-	b.Lock()
+	t.Lock()
 	isNeeded := needed()
-	now := b.manager.now()
+	now := t.manager.now()
 	// A container that has started with an expired lease can do so again, also after a restart of the plugin.
 	heldAtShutdown := l.unconfirmed || l.Loaded && !now.Before(l.Expires())
 	save := isNeeded && l.usable(now) || heldAtShutdown && l.granted()
 	send := !l.Void && (l.Conflict || generatedName || !isNeeded && !save)
 	due := !isNeeded || generatedName && l.unconfirmed // without a confirmation, the server may not be there to hear the release
 	client, clientHasGrant := l.Identity, l.granted() && l.Lease.Renew != unconfirmedRenew
-	b.Unlock()
+	t.Unlock()
 	a := l.Lease.Address.Addr()
 	if clientHasGrant { // a stored lease may have no record of the identity to which it was granted
-		b.manager.RecordGrant(ctx, a, client)
+		t.manager.RecordGrant(ctx, a, client)
 	}
 	if send {
-		b.end(ctx, l)
+		t.end(ctx, l)
 	}
 	if !save {
-		b.deleteRecord(ctx, a)
+		t.deleteRecord(ctx, a)
 	}
-	b.Lock()
-	delete(b.leases, a)
+	t.Lock()
+	delete(t.leases, a)
 	if save {
-		b.saved[a] = savedLease{
+		t.saved[a] = savedLease{
 			Record: l.Record, releaseDue: due, explicit: l.Explicit, released: send, heldAtShutdown: heldAtShutdown, since: now,
 		}
 	}
 	if !l.Asking {
-		b.MarkInactive(l.Key) // free the client's key, although an old lease of that client may be left on disk
+		t.MarkInactive(l.Key) // free the client's key, although an old lease of that client may be left on disk
 	}
-	b.Unlock()
+	t.Unlock()
 	if save {
-		b.pruneSaved(ctx)
+		t.pruneSaved(ctx)
 	}
 }
 
 // deleteRecord deletes the record of a lease. If that fails, the next start finds a lease without a container.
-func (b *Table) deleteRecord(ctx context.Context, a netip.Addr) {
-	err := b.Delete(ctx, a)
+func (t *Table) deleteRecord(ctx context.Context, a netip.Addr) {
+	err := t.Delete(ctx, a)
 	if err != nil {
-		b.manager.log.WithField("pool", b.subnet.String()).WithError(err).Debug("deleting the record of a lease failed")
+		t.manager.log.WithField("pool", t.subnet.String()).WithError(err).Debug("deleting the record of a lease failed")
 	}
 }
 
 // StopExtending cancels the extension of a lease and waits for it to end: a server would treat a request that arrives
 // after the release as one for a new lease.
-func (b *Table) StopExtending(l *Lease) {
-	b.Lock()
+func (t *Table) StopExtending(l *Lease) {
+	t.Lock()
 	stop, done := l.stop, l.extending
-	b.Unlock()
+	t.Unlock()
 	if done != nil {
 		stop()
 		<-done
@@ -91,61 +91,61 @@ func (b *Table) StopExtending(l *Lease) {
 }
 
 // end tells the server that a lease is not needed. If the message is lost, the lease expires.
-func (b *Table) end(ctx context.Context, l *Lease) { b.manager.end(ctx, b.link, l) }
+func (t *Table) end(ctx context.Context, l *Lease) { t.manager.end(ctx, t.link, l) }
 
-// end is like [Book.end]. If the client has changed, the server may know either of its identities.
-func (h *Manager) end(ctx context.Context, link string, l *Lease) {
-	h.sendEnd(ctx, link, l)
-	if former, changed := h.formerIdentity(l.Record, l.Identity); changed {
-		h.sendEnd(ctx, link, &Lease{Record: former})
+// end is like [Table.end]. If the client has changed, the server may know either of its identities.
+func (m *Manager) end(ctx context.Context, link string, l *Lease) {
+	m.sendEnd(ctx, link, l)
+	if former, changed := m.formerIdentity(l.Record, l.Identity); changed {
+		m.sendEnd(ctx, link, &Lease{Record: former})
 	}
 }
 
 // sendEnd sends one release, or a decline after a conflict.
-func (h *Manager) sendEnd(ctx context.Context, link string, l *Lease) {
+func (m *Manager) sendEnd(ctx context.Context, link string, l *Lease) {
 	limit := releaseTime
 	if l.Lease.Address.Addr().Is4() {
 		limit = sendTime
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	send := h.Release
+	send := m.Release
 	if l.Conflict {
-		send = h.Decline
+		send = m.Decline
 	}
 	if err := send(ctx, link, l.Identity, l.Lease); err != nil {
-		h.log.WithField("pool", l.Lease.Address.Masked().String()).WithError(err).Infof("releasing %s at the DHCP server failed", l.Lease.Address.Addr())
+		m.log.WithField("pool", l.Lease.Address.Masked().String()).WithError(err).Infof("releasing %s at the DHCP server failed", l.Lease.Address.Addr())
 	}
 }
 
 // Drop releases all leases of a pool that is deleted, as far as time allows, and deletes their
 // records.
-func (b *Table) Drop(ctx context.Context) error {
-	b.Lock()
-	left := b.All()
-	b.Unlock()
+func (t *Table) Drop(ctx context.Context) error {
+	t.Lock()
+	left := t.All()
+	t.Unlock()
 	for _, l := range left {
-		b.StopExtending(l)
+		t.StopExtending(l)
 	}
-	left = append(left, b.takeSaved(isReleaseDue)...)
-	b.Lock()
+	left = append(left, t.takeSaved(isReleaseDue)...)
+	t.Lock()
 	for _, l := range left {
 		l.Identity.Gone = true
 	}
-	b.Unlock()
-	b.endAll(ctx, left)
-	return b.manager.disk.DeletePrefix(ctx, b.key)
+	t.Unlock()
+	t.endAll(ctx, left)
+	return t.manager.disk.DeletePrefix(ctx, t.key)
 }
 
 // endAll releases leases at their servers, as far as time allows.
-func (b *Table) endAll(ctx context.Context, left []*Lease) {
+func (t *Table) endAll(ctx context.Context, left []*Lease) {
 	end := time.Now().Add(returnTime)
 	g := errgroup.Group{}
 	g.SetLimit(extendAtOnce)
 	for _, l := range left {
 		g.Go(func() error {
 			if time.Now().Before(end) {
-				b.end(ctx, l)
+				t.end(ctx, l)
 			}
 			return nil
 		})

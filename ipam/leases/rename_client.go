@@ -30,74 +30,74 @@ func (r Record) WithKey(key string) Record {
 
 // Rename gives a client's leases, in use or saved, another key. write stores their new records. It is called with the
 // pool's lock held, and if it fails, nothing changes.
-func (b *Table) Rename(from, to string, write func([]store.Record) error) error {
-	b.records.Lock()
-	defer b.records.Unlock()
-	b.Lock()
-	defer b.Unlock()
-	return b.renameLocked(from, to, write)
+func (t *Table) Rename(from, to string, write func([]store.Record) error) error {
+	t.records.Lock()
+	defer t.records.Unlock()
+	t.Lock()
+	defer t.Unlock()
+	return t.renameLocked(from, to, write)
 }
 
 // Disown detaches a name from its leases. A saved one is released now. One in use gets a number as its key, and so is
 // released when its container stops.
-func (b *Table) Disown(ctx context.Context, key string) error {
-	b.records.Lock()
-	defer b.records.Unlock()
-	idle := b.deleteSavedLocked(ctx, func(r savedLease) bool { return r.Key == key })
-	idle = slices.DeleteFunc(idle, func(l *Lease) bool { return !b.manager.mayReuse(l.Record) }) // a cloned disk has the original's
-	b.endAll(ctx, idle)
-	b.Lock()
-	defer b.Unlock()
-	if !b.InUse(key) {
+func (t *Table) Disown(ctx context.Context, key string) error {
+	t.records.Lock()
+	defer t.records.Unlock()
+	idle := t.deleteSavedLocked(ctx, func(r savedLease) bool { return r.Key == key })
+	idle = slices.DeleteFunc(idle, func(l *Lease) bool { return !t.manager.mayReuse(l.Record) }) // a cloned disk has the original's
+	t.endAll(ctx, idle)
+	t.Lock()
+	defer t.Unlock()
+	if !t.InUse(key) {
 		return nil
 	}
-	return b.renameLocked(key, b.Number(), func(records []store.Record) error {
-		_, err := b.manager.disk.Write(ctx, store.Batch{Set: records})
+	return t.renameLocked(key, t.Number(), func(records []store.Record) error {
+		_, err := t.manager.disk.Write(ctx, store.Batch{Set: records})
 		return err
 	})
 }
 
-// renameLocked implements [Book.Rename]. b.records and the pool's lock are held.
-func (b *Table) renameLocked(from, to string, write func([]store.Record) error) error {
+// renameLocked implements [Table.Rename]. t.records and the pool's lock are held.
+func (t *Table) renameLocked(from, to string, write func([]store.Record) error) error {
 	var inUse *Lease
 	var renamed []Record
-	for a, l := range b.leases {
-		if l.Key == from && !l.Asking && b.Settled(a) {
+	for a, l := range t.leases {
+		if l.Key == from && !l.Asking && t.Settled(a) {
 			inUse = l
 			renamed = append(renamed, l.WithKey(to))
 		}
 	}
-	if b.InUse(to) || b.InUse(from) && inUse == nil {
-		return fmt.Errorf("pool %s: the container is starting or stopping", b.subnet)
+	if t.InUse(to) || t.InUse(from) && inUse == nil {
+		return fmt.Errorf("pool %s: the container is starting or stopping", t.subnet)
 	}
-	for _, r := range b.saved {
+	for _, r := range t.saved {
 		if r.Key == from {
 			renamed = append(renamed, r.WithKey(to))
 		}
 	}
 	var records []store.Record
 	for _, r := range renamed {
-		value, err := json.Marshal(r.withDate(b.manager.now()))
+		value, err := json.Marshal(r.withDate(t.manager.now()))
 		if err != nil {
 			return err
 		}
-		records = append(records, store.Record{Key: b.key + r.Lease.Address.Addr().String(), Value: value})
+		records = append(records, store.Record{Key: t.key + r.Lease.Address.Addr().String(), Value: value})
 	}
 	if err := write(records); err != nil {
 		return err
 	}
-	for a, r := range b.saved {
+	for a, r := range t.saved {
 		if r.Key == from {
 			r.Record = r.WithKey(to)
-			b.saved[a] = r
+			t.saved[a] = r
 		}
 	}
 	if inUse != nil {
 		r := inUse.WithKey(to)
 		inUse.Key, inUse.Identity = r.Key, r.Identity
 		inUse.FirstRun = false // the user wants the new name to keep the address
-		b.MarkActive(to)
-		b.MarkInactive(from)
+		t.MarkActive(to)
+		t.MarkInactive(from)
 	}
 	return nil
 }

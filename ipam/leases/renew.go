@@ -34,101 +34,101 @@ func dueAt(l dhcp.Lease) time.Time {
 }
 
 // Wake signals that the time of the next extension may have changed.
-func (h *Manager) Wake() { supervise.Wake(h.due) }
+func (m *Manager) Wake() { supervise.Wake(m.due) }
 
 // resumeCheckInterval is the time between checks whether the machine was suspended, the date was set, or a link's
 // carrier is back. Timers stand still while the machine is suspended.
 const resumeCheckInterval = 10 * time.Second
 
 // Run extends leases, each when it is due, until ctx ends.
-func (h *Manager) Run(ctx context.Context) error {
+func (m *Manager) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	h.CheckResume()
+	m.CheckResume()
 	for {
-		h.FollowDate(ctx)
+		m.FollowDate(ctx)
 		wait := resumeCheckInterval
-		if at, ok := h.Next(); ok {
+		if at, ok := m.Next(); ok {
 			wait = min(wait, at.Sub(clock.Now()))
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-h.due:
+		case <-m.due:
 		case <-clock.After(wait):
-			h.CheckResume()
-			h.ExtendDue(ctx, &running)
+			m.CheckResume()
+			m.ExtendDue(ctx, &running)
 		}
 	}
 }
 
 // Next returns the time of the next extension.
-func (h *Manager) Next() (at time.Time, ok bool) {
-	for _, b := range h.books() {
-		b.Lock()
-		for a, l := range b.leases {
-			if b.extendsLocked(a, l) && (!ok || l.Next.Before(at)) {
+func (m *Manager) Next() (at time.Time, ok bool) {
+	for _, t := range m.tables() {
+		t.Lock()
+		for a, l := range t.leases {
+			if t.extendsLocked(a, l) && (!ok || l.Next.Before(at)) {
 				at, ok = l.Next, true
 			}
 		}
-		b.Unlock()
+		t.Unlock()
 	}
 	return at, ok
 }
 
 // extendsLocked reports whether a lease is extended when due: not if that is already under way, and not
 // while its address is being assigned or released. The pool's lock is held.
-func (b *Table) extendsLocked(a netip.Addr, l *Lease) bool { return l.extending == nil && b.Settled(a) }
+func (t *Table) extendsLocked(a netip.Addr, l *Lease) bool { return l.extending == nil && t.Settled(a) }
 
 // ExtendDue starts to extend all leases that are due. A server that does not reply delays only the leases of its own
 // pool.
-func (h *Manager) ExtendDue(ctx context.Context, running *sync.WaitGroup) {
-	for _, b := range h.books() {
-		if !b.anyDue(h.now()) {
+func (m *Manager) ExtendDue(ctx context.Context, running *sync.WaitGroup) {
+	for _, t := range m.tables() {
+		if !t.anyDue(m.now()) {
 			continue
 		}
-		unused := b.Unused()
-		b.Lock()
-		for a, l := range b.leases {
+		unused := t.Unused()
+		t.Lock()
+		for a, l := range t.leases {
 			switch {
-			case !b.extendsLocked(a, l) || l.Next.After(h.now()):
+			case !t.extendsLocked(a, l) || l.Next.After(m.now()):
 			case unused(a):
-				l.Next = h.now().Add(extendPause)
+				l.Next = m.now().Add(extendPause)
 			default:
-				running.Go(b.extending(ctx, l))
+				running.Go(t.extending(ctx, l))
 			}
 		}
-		b.Unlock()
+		t.Unlock()
 	}
 }
 
 // extending marks a lease as being extended, and returns the function that does it.
-func (b *Table) extending(ctx context.Context, l *Lease) (run func()) {
+func (t *Table) extending(ctx context.Context, l *Lease) (run func()) {
 	ctx, stop := context.WithCancel(ctx)
 	done := make(chan struct{})
 	l.stop, l.extending = stop, done
 	return func() {
-		defer b.manager.Wake()
+		defer t.manager.Wake()
 		defer close(done)
 		defer stop()
 		select {
-		case b.extendSlots <- struct{}{}:
-			b.extendOne(ctx, l)
-			<-b.extendSlots
+		case t.extendSlots <- struct{}{}:
+			t.extendOne(ctx, l)
+			<-t.extendSlots
 		case <-ctx.Done():
 		}
-		b.Lock()
+		t.Lock()
 		l.stop, l.extending = nil, nil
-		b.Unlock()
+		t.Unlock()
 	}
 }
 
 // anyDue reports whether a lease of the pool is due.
-func (b *Table) anyDue(now time.Time) bool {
-	b.Lock()
-	defer b.Unlock()
-	for a, l := range b.leases {
-		if b.extendsLocked(a, l) && !l.Next.After(now) {
+func (t *Table) anyDue(now time.Time) bool {
+	t.Lock()
+	defer t.Unlock()
+	for a, l := range t.leases {
+		if t.extendsLocked(a, l) && !l.Next.After(now) {
 			return true
 		}
 	}
@@ -136,8 +136,8 @@ func (b *Table) anyDue(now time.Time) bool {
 }
 
 // acquireRefused requests the address of a refused lease as a new lease. If that fails too, it returns the refusal.
-func (b *Table) acquireRefused(ctx context.Context, client dhcp.Identity, had dhcp.Lease, refusal error) (dhcp.Lease, error) {
-	got, err := b.manager.AcquireAfter(ctx, b.link, client, had.Address.Addr(), b.subnet, func(offer dhcp.Lease) error {
+func (t *Table) acquireRefused(ctx context.Context, client dhcp.Identity, had dhcp.Lease, refusal error) (dhcp.Lease, error) {
+	got, err := t.manager.AcquireAfter(ctx, t.link, client, had.Address.Addr(), t.subnet, func(offer dhcp.Lease) error {
 		if !sameServer(had, offer) {
 			return dhcp.ErrNoOffer
 		}
@@ -152,32 +152,32 @@ func (b *Table) acquireRefused(ctx context.Context, client dhcp.Identity, had dh
 // extend extends a lease. If the lease has expired, was refused or was lost by the server, it requests the same address
 // as a new lease. As long as the server that granted a lease replies, no other server can replace it before T2 (RFC
 // 2131, 4.4.5), because anybody on the LAN may reply.
-func (b *Table) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
-	b.Lock()
+func (t *Table) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
+	t.Lock()
 	had, client, again := l.Lease, l.Identity, l.lostByServer || l.refused
 	unconfirmed := l.unconfirmed
-	b.Unlock()
+	t.Unlock()
 	client.Running = true
-	age := b.manager.now().Sub(had.Granted)
+	age := t.manager.now().Sub(had.Granted)
 	var silence error
 	anyServer := age >= had.Rebind
 	if age < had.Valid && !again {
-		got, err := b.manager.Extend(ctx, b.link, client, had)
+		got, err := t.manager.Extend(ctx, t.link, client, had)
 		switch {
 		case errors.Is(err, dhcp.ErrSilent):
 			silence, anyServer = err, true // accept any server's offer, since dnsmasq also stays silent about a lease that it has lost
 		case errors.Is(err, dhcp.ErrRefused) && unconfirmed: // weft may have released the lease when the container stopped
-			return b.acquireRefused(ctx, client, had, err)
+			return t.acquireRefused(ctx, client, had, err)
 		default:
 			return got, err
 		}
 	}
-	got, err := b.manager.AcquireAfter(ctx, b.link, client, had.Address.Addr(), b.subnet, func(offer dhcp.Lease) error {
+	got, err := t.manager.AcquireAfter(ctx, t.link, client, had.Address.Addr(), t.subnet, func(offer dhcp.Lease) error {
 		if anyServer || sameServer(had, offer) {
 			return nil
 		}
 		return fmt.Errorf("%w: %s offers %s, which %s granted: there are two DHCP servers on %s",
-			dhcp.ErrNoOffer, offer.Server, offer.Address.Addr(), had.Server, b.link)
+			dhcp.ErrNoOffer, offer.Server, offer.Address.Addr(), had.Server, t.link)
 	})
 	switch {
 	case err == nil, silence == nil:
@@ -193,23 +193,23 @@ func (b *Table) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 // extendOne extends one lease. If the lease has expired or was refused, the container keeps using
 // the address, because nothing could take it away. The same address is then requested as a new
 // lease.
-func (b *Table) extendOne(ctx context.Context, l *Lease) {
-	h, a := b.manager, l.Lease.Address.Addr()
-	got, err := b.extend(ctx, l)
+func (t *Table) extendOne(ctx context.Context, l *Lease) {
+	h, a := t.manager, l.Lease.Address.Addr()
+	got, err := t.extend(ctx, l)
 	if errors.Is(err, dhcp.ErrRefused) {
-		got, err = b.completeChange(ctx, l, err)
+		got, err = t.completeChange(ctx, l, err)
 	}
 	if ctx.Err() != nil {
 		return
 	}
-	h.noteAnswer(b.link, a.Is6(), err, false)
-	old, ends, ok := b.applyRenewal(a, l, got, err)
+	h.noteAnswer(t.link, a.Is6(), err, false)
+	old, ends, ok := t.applyRenewal(a, l, got, err)
 	if !ok {
 		return
 	}
 	before, had, wasWithdrawn := old.LastError, old.Lease, old.withdrawn()
 	subject, wasRefused := old.subject(), old.Refused()
-	log := h.log.WithField("pool", b.subnet.String())
+	log := h.log.WithField("pool", t.subnet.String())
 	switch {
 	case errors.Is(err, dhcp.ErrRefused) && !wasRefused && before != "":
 		log.WithError(err).Warnf("the lease of %s is refused now, and another device may get the address: see weft doctor", subject)
@@ -218,58 +218,58 @@ func (b *Table) extendOne(ctx context.Context, l *Lease) {
 			subject, ends.Format(time.RFC3339))
 	case err == nil && before != "":
 		log.Infof("the lease of %s is extended again", subject)
-		h.renewSoon(b.link, (*Lease).unanswered) // the server replies again, so renew the other leases that got no reply
+		h.renewSoon(t.link, (*Lease).unanswered) // the server replies again, so renew the other leases that got no reply
 	}
 	if err != nil {
 		newRefusal := errors.Is(err, dhcp.ErrRefused) && !wasWithdrawn // stored, so that the lease is not reused after a reboot
 		if newRefusal || old.unrecorded {
-			b.record(ctx, l)
+			t.record(ctx, l)
 		}
 		return
 	}
 	if !sameServer(had, got) { // a new server has replaced the one that granted the lease
-		h.renewSoon(b.link, func(o *Lease) bool { return sameServer(o.Lease, had) })
+		h.renewSoon(t.link, func(o *Lease) bool { return sameServer(o.Lease, had) })
 	}
-	b.LogChange(old.Record, Record{Key: old.Key, Identity: old.Identity, Lease: got})
-	b.warnOfChanges(had, got)
-	b.record(ctx, l)
+	t.LogChange(old.Record, Record{Key: old.Key, Identity: old.Identity, Lease: got})
+	t.warnOfChanges(had, got)
+	t.record(ctx, l)
 	h.RecordGrant(ctx, a, old.Identity)
 }
 
 // applyRenewal notes the outcome of a renewal, and returns the lease as it was before and its new end. ok is false if
 // the address is being released.
-func (b *Table) applyRenewal(a netip.Addr, l *Lease, got dhcp.Lease, err error) (old Lease, ends time.Time, ok bool) {
-	b.Lock()
-	defer b.Unlock()
-	if b.leases[a] != l || !b.Settled(a) {
+func (t *Table) applyRenewal(a netip.Addr, l *Lease, got dhcp.Lease, err error) (old Lease, ends time.Time, ok bool) {
+	t.Lock()
+	defer t.Unlock()
+	if t.leases[a] != l || !t.Settled(a) {
 		return Lease{}, time.Time{}, false
 	}
 	old = *l
-	b.noteLocked(l, got, err)
-	return old, clock.Date(l.Expires(), b.manager.now()), true
+	t.noteLocked(l, got, err)
+	return old, clock.Date(l.Expires(), t.manager.now()), true
 }
 
 // record writes a lease to disk after the server has replied to a request to extend it. If that fails, the lease
 // is due again soon, which repeats the write.
-func (b *Table) record(ctx context.Context, l *Lease) {
+func (t *Table) record(ctx context.Context, l *Lease) {
 	ctx, cancel := context.WithTimeout(ctx, writeTime)
 	defer cancel()
-	err := b.Put(ctx, l)
+	err := t.Put(ctx, l)
 	if err != nil {
-		b.manager.log.WithField("pool", b.subnet.String()).WithError(err).Debug("recording a lease failed")
+		t.manager.log.WithField("pool", t.subnet.String()).WithError(err).Debug("recording a lease failed")
 	}
-	b.Lock()
-	defer b.Unlock()
+	t.Lock()
+	defer t.Unlock()
 	l.unrecorded = err != nil
-	retry := b.manager.now().Add(l.least())
+	retry := t.manager.now().Add(l.least())
 	if l.unrecorded && retry.Before(l.Next) {
 		l.Next = retry
 	}
 }
 
 // noteLocked stores the result of an extension. The pool's lock is held.
-func (b *Table) noteLocked(l *Lease, got dhcp.Lease, err error) {
-	now := b.manager.now()
+func (t *Table) noteLocked(l *Lease, got dhcp.Lease, err error) {
+	now := t.manager.now()
 	l.lostByServer = false // if the server still does not know the lease, the next request shows that
 	l.refused = errors.Is(err, dhcp.ErrRefused)
 	switch {
@@ -277,19 +277,19 @@ func (b *Table) noteLocked(l *Lease, got dhcp.Lease, err error) {
 		l.LastError = ""
 		l.lost = false
 		l.Took(got)
-		b.countLocked(Counts{Extended: 1})
+		t.countLocked(Counts{Extended: 1})
 	case l.refused:
 		l.LastError, l.Next = errtext.LeaseRefused+err.Error(), now.Add(l.least())
 		l.withdraw()
 		l.lost = true
-		b.countLocked(Counts{Refused: 1})
+		t.countLocked(Counts{Refused: 1})
 	default:
 		end := l.Lease.Granted.Add(l.Lease.Rebind)
 		if !now.Before(end) {
 			end = l.Expires()
 		}
 		l.LastError, l.Next = err.Error(), now.Add(max(end.Sub(now)/2, l.least()))
-		b.countLocked(Counts{Silent: 1})
+		t.countLocked(Counts{Silent: 1})
 	}
 	soon := now.Add(confirmPause)
 	if err != nil && l.unconfirmed && soon.Before(l.Next) && soon.Before(l.Expires()) {
@@ -301,7 +301,7 @@ func (b *Table) noteLocked(l *Lease, got dhcp.Lease, err error) {
 	if ended := err != nil && now.After(l.Expires()); ended != l.ended {
 		l.ended = ended
 		if ended {
-			b.countLocked(Counts{Expired: 1})
+			t.countLocked(Counts{Expired: 1})
 		}
 	}
 }

@@ -5,28 +5,28 @@ import "time"
 // CheckResume ages leases by the time for which the machine was suspended. It renews the leases of a link that lost and
 // regained its carrier: the link may be in another LAN now, or the server may have restarted with the switch. Only one
 // call may run at a time.
-func (h *Manager) CheckResume() {
-	h.CountSuspend()
-	before := h.carrierChanges
-	h.carrierChanges = make(map[string]uint32, len(before))
-	for _, b := range h.books() {
-		n, up := h.Carrier(b.link)
+func (m *Manager) CheckResume() {
+	m.CountSuspend()
+	before := m.carrierChanges
+	m.carrierChanges = make(map[string]uint32, len(before))
+	for _, t := range m.tables() {
+		n, up := m.Carrier(t.link)
 		if !up { // keep the old carrier count, so that the change is noticed once the link is up
-			n = before[b.link]
+			n = before[t.link]
 		}
-		h.carrierChanges[b.link] = n
-		if old, known := before[b.link]; known && n != old {
-			b.renewSoon(h.now(), func(*Lease) bool { return true })
+		m.carrierChanges[t.link] = n
+		if old, known := before[t.link]; known && n != old {
+			t.renewSoon(m.now(), func(*Lease) bool { return true })
 		}
 	}
 }
 
 // renewSoon makes leases of a pool due now, extendAtOnce of them per second.
-func (b *Table) renewSoon(now time.Time, which func(*Lease) bool) {
-	b.Lock()
-	defer b.Unlock()
+func (t *Table) renewSoon(now time.Time, which func(*Lease) bool) {
+	t.Lock()
+	defer t.Unlock()
 	n := 0
-	for _, l := range b.leases {
+	for _, l := range t.leases {
 		if !which(l) {
 			continue
 		}
@@ -38,11 +38,11 @@ func (b *Table) renewSoon(now time.Time, which func(*Lease) bool) {
 }
 
 // renewSoon makes the matching leases of all pools of a link due.
-func (h *Manager) renewSoon(link string, which func(*Lease) bool) {
-	for _, b := range h.books() {
-		if h.SameLink(b.link, link) {
-			b.renewSoon(h.now(), which)
+func (m *Manager) renewSoon(link string, which func(*Lease) bool) {
+	for _, t := range m.tables() {
+		if m.SameLink(t.link, link) {
+			t.renewSoon(m.now(), which)
 		}
 	}
-	h.Wake()
+	m.Wake()
 }

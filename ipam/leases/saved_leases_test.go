@@ -25,7 +25,7 @@ func (s *insistRecorder) AcquireAfter(
 
 func TestProbeBeforeDueReleasesDoesNotInsist(t *testing.T) {
 	server := new(insistRecorder)
-	b := (&Manager{Servers: server}).Book(new(stubPool), "lan0", "p", netip.MustParsePrefix("10.77.0.0/24"), netip.Prefix{})
+	b := (&Manager{Servers: server}).NewTable(new(stubPool), "lan0", "p", netip.MustParsePrefix("10.77.0.0/24"), netip.Prefix{})
 	a := netip.MustParseAddr("10.77.0.100")
 	b.saved = map[netip.Addr]savedLease{a: {releaseDue: true}}
 	err := b.sendDueReleases(t.Context(), dhcp.Identity{Insist: func() bool { return true }}, a)

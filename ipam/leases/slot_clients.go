@@ -12,7 +12,7 @@ import (
 // slotOriginPrefix starts the result of SlotOrigin. No address space begins with it.
 const slotOriginPrefix = "swarm="
 
-// SlotOrigin takes the place of the space in [Host.Client] for a slot of a swarm's service. It names the subnet, because
+// SlotOrigin takes the place of the space in [Manager.Client] for a slot of a swarm's service. It names the subnet, because
 // the nodes' interfaces may have different names.
 func SlotOrigin(subnet netip.Prefix) string { return slotOriginPrefix + subnet.String() }
 
@@ -29,6 +29,6 @@ func slotDUID(key string) []byte {
 func (r Record) OfSlot() bool { return bytes.Equal(r.Identity.DUID, slotDUID(r.Key)) }
 
 // mayReuse reports whether the client of a lease is one of this host or of a slot.
-func (h *Manager) mayReuse(r Record) bool {
-	return bytes.Equal(r.Identity.DUID, h.DUID()) || r.OfSlot()
+func (m *Manager) mayReuse(r Record) bool {
+	return bytes.Equal(r.Identity.DUID, m.DUID()) || r.OfSlot()
 }

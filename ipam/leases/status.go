@@ -46,10 +46,10 @@ func (r Record) subject() string {
 }
 
 // Router returns the router that the server named last, or "" if it cannot be used.
-func (b *Table) Router() string {
+func (t *Table) Router() string {
 	var last dhcp.Lease
-	for _, l := range b.leases {
-		if l.Lease.Granted.After(last.Granted) && b.subnet.Contains(l.Lease.Router) {
+	for _, l := range t.leases {
+		if l.Lease.Granted.After(last.Granted) && t.subnet.Contains(l.Lease.Router) {
 			last = l.Lease
 		}
 	}
@@ -68,20 +68,20 @@ func clientIDText(id []byte) string {
 	return text
 }
 
-// Status lists the leases. It returns nil for a nil Book.
-func (b *Table) Status() *Status {
-	if b == nil {
+// Status lists the leases. It returns nil for a nil Table.
+func (t *Table) Status() *Status {
+	if t == nil {
 		return nil
 	}
-	s := &Status{Link: b.link, Counts: b.Counts, Leases: []LeaseStatus{}}
-	for _, l := range b.leases {
-		dated := l.withDate(b.manager.now())
+	s := &Status{Link: t.link, Counts: t.Counts, Leases: []LeaseStatus{}}
+	for _, l := range t.leases {
+		dated := l.withDate(t.manager.now())
 		s.Leases = append(s.Leases, LeaseStatus{
 			Address: l.Lease.Address.Addr(), Name: NameOf(l.Key), MAC: net.HardwareAddr(l.Identity.MAC[:]).String(),
 			Lease: dated.Lease, Expires: dated.expires(), LastError: l.LastError, ClientIDText: clientIDText(l.Identity.ClientID),
 			Refused: l.Refused(), Explicit: l.Explicit,
 		})
 	}
-	slices.SortFunc(s.Leases, func(a, b LeaseStatus) int { return a.Address.Compare(b.Address) })
+	slices.SortFunc(s.Leases, func(a, t LeaseStatus) int { return a.Address.Compare(t.Address) })
 	return s
 }

@@ -33,30 +33,30 @@ const (
 
 // unansweredLately reports whether the servers of a link failed to reply to a recent request that waited for the full
 // timeout.
-func (h *Manager) unansweredLately(link string, six bool) bool {
-	h.unansweredMu.Lock()
-	defer h.unansweredMu.Unlock()
-	was := h.unansweredBy[serverGroup{link, six}]
-	return !was.since.IsZero() && h.now().Sub(was.last) < silentTime
+func (m *Manager) unansweredLately(link string, six bool) bool {
+	m.unansweredMu.Lock()
+	defer m.unansweredMu.Unlock()
+	was := m.unansweredBy[serverGroup{link, six}]
+	return !was.since.IsZero() && m.now().Sub(was.last) < silentTime
 }
 
 // Silence returns the error of the pool's last request if that request is recent and got no reply.
-func (b *Table) Silence() error {
-	if b.manager.now().Sub(b.silentAt) >= silentTime {
+func (t *Table) Silence() error {
+	if t.manager.now().Sub(t.silentAt) >= silentTime {
 		return nil
 	}
-	return b.silence
+	return t.silence
 }
 
 // Silent records that no server replied to a request.
-func (b *Table) Silent(err error) { b.silence, b.silentAt = err, b.manager.now() }
+func (t *Table) Silent(err error) { t.silence, t.silentAt = err, t.manager.now() }
 
 // noteAnswer records whether the servers of a link replied to a request; short means that the request had a short
 // timeout. Servers that reply again may have lost their leases, so all leases granted before the outage are renewed.
-func (h *Manager) noteAnswer(link string, six bool, err error, short bool) {
-	now, by := h.now(), serverGroup{link, six}
-	h.unansweredMu.Lock()
-	was := h.unansweredBy[by]
+func (m *Manager) noteAnswer(link string, six bool, err error, short bool) {
+	now, by := m.now(), serverGroup{link, six}
+	m.unansweredMu.Lock()
+	was := m.unansweredBy[by]
 	then := was.since
 	switch {
 	case errors.Is(err, dhcp.ErrSilent):
@@ -77,10 +77,10 @@ func (h *Manager) noteAnswer(link string, six bool, err error, short bool) {
 	default: // the error says nothing about the servers
 		then = time.Time{}
 	}
-	h.unansweredBy[by] = was
-	h.unansweredMu.Unlock()
+	m.unansweredBy[by] = was
+	m.unansweredMu.Unlock()
 	if !then.IsZero() {
-		h.renewSoon(link, func(l *Lease) bool {
+		m.renewSoon(link, func(l *Lease) bool {
 			return l.Lease.Address.Addr().Is6() == six && l.Lease.Granted.Before(then)
 		})
 	}

@@ -70,7 +70,7 @@ func TestFloodOfForgedMessagesDoesNotFillLog(t *testing.T) {
 			t.Errorf("%d lines", n)
 		}
 		if n := len(x.Warnings()); n > maxWarnings {
-			t.Errorf("%d troubles", n)
+			t.Errorf("%d warnings", n)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// warning is a cluster.Trouble with the time at which it last occurred.
+// warning is a cluster.Warning with the time at which it last occurred.
 type warning struct {
 	cluster.Warning
 	last time.Time

@@ -24,7 +24,7 @@ func TestExpiredWarningsMakeRoomForNewOnes(t *testing.T) {
 		time.Sleep(warningAge + time.Second)
 		g.warn(cluster.Warning{Peer: "new", Reason: "wrong"})
 		if g.warnings["new"] == nil || len(g.warnings) != 1 {
-			t.Errorf("%d troubles of before keep a new one out", len(g.warnings))
+			t.Errorf("%d warnings of before keep a new one out", len(g.warnings))
 		}
 	})
 }

@@ -65,7 +65,7 @@ func sampleIndex(link string) (int, error) {
 	return 0, fmt.Errorf("no sample link %s", link)
 }
 
-var managerNames = []string{"Shortcuts", "Markers", "Services", "Returns", "HostRedirects", "SourceFilters"}
+var managerNames = []string{"FastPaths", "Markers", "Services", "ReturnPaths", "HostRedirects", "SourceFilters"}
 
 // sampleManager gives tests the same handle on each of the six managers.
 type sampleManager struct {
@@ -89,20 +89,20 @@ func newSampleManager(t *testing.T, name string) sampleManager {
 	ns.Exec("sh", "-c", `printf %s "$0" | ip -batch -`, script)
 
 	log, logged := logtest.NewNullLogger()
-	shortcuts, services, returns, markers := New(log, "weft", ns.Fd)
-	t.Cleanup(shortcuts.Close)
+	fastPaths, services, returns, markers := New(log, "weft", ns.Fd)
+	t.Cleanup(fastPaths.Close)
 	ctx := t.Context()
-	m := sampleManager{table: shortcuts.table}
+	m := sampleManager{table: fastPaths.table}
 	switch name {
-	case "Shortcuts":
-		m.usable = shortcuts.usableLocked
-		m.ensure = func(d *datapath.Done) error { return shortcuts.Ensure(ctx, sampleFastPaths, sampleIndex, d) }
+	case "FastPaths":
+		m.usable = fastPaths.usableLocked
+		m.ensure = func(d *datapath.Done) error { return fastPaths.Ensure(ctx, sampleFastPaths, sampleIndex, d) }
 		m.intact = func() (bool, error) {
-			have, _, err := shortcuts.Owned(ctx, sampleLinks)
+			have, _, err := fastPaths.Owned(ctx, sampleLinks)
 			return sameElements(have, sampleFastPaths), err
 		}
 	case "Markers":
-		m.usable = shortcuts.usableLocked // both need nft_fwd_netdev
+		m.usable = fastPaths.usableLocked // both need nft_fwd_netdev
 		m.ensure = func(d *datapath.Done) error { return markers.Ensure(ctx, sampleMarkers, sampleIndex, d) }
 		m.intact = func() (bool, error) {
 			have, err := markers.Owned(ctx, sampleLinks)
@@ -115,7 +115,7 @@ func newSampleManager(t *testing.T, name string) sampleManager {
 			ports, entries, _, err := services.Owned(ctx)
 			return sameElements(ports, sampleServicePorts) && sameElements(entries, sampleServiceEntries), err
 		}
-	case "Returns":
+	case "ReturnPaths":
 		m.usable = returns.usableLocked
 		m.ensure = func(d *datapath.Done) error { return returns.Ensure(ctx, sampleReturnPaths, d) }
 		m.intact = func() (bool, error) {

@@ -12,10 +12,10 @@ import (
 // A chain with the right rules has no effect, or the wrong one, if it is attached in the wrong place.
 func TestRepairReplacesChainWithWrongHookPriorityOrLink(t *testing.T) {
 	groups := map[string]chainGroup{
-		"Shortcuts":     hookGroup(sampleFastPaths[0]),
+		"FastPaths":     hookGroup(sampleFastPaths[0]),
 		"Markers":       marker{Marker: sampleMarkers[0]}.group(),
 		"Services":      servicePort(sampleServicePorts[0]).group(),
-		"Returns":       returnPath(sampleReturnPaths[0]).group(),
+		"ReturnPaths":   returnPath(sampleReturnPaths[0]).group(),
 		"HostRedirects": sampleRedirect.group(),
 		"SourceFilters": sampleFilter.group(),
 	}

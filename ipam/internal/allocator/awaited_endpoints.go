@@ -32,45 +32,45 @@ type waiting struct {
 }
 
 // Assign notes when this host assigned an address to a container.
-func (b *Allocator) Assign(a netip.Addr, at time.Time) {
+func (al *Allocator) Assign(a netip.Addr, at time.Time) {
 	if at.IsZero() { // replace a missing time, because the zero time would mean that no container has the address
 		at = time.Unix(0, 0)
 	}
-	b.assigned.Set(a, at)
+	al.assigned.Set(a, at)
 }
 
 // Unassign notes that no container of this host has an address.
-func (b *Allocator) Unassign(a netip.Addr) {
-	b.assigned.Set(a, time.Time{})
-	b.Arrived(a)
-	delete(b.ours, a)
+func (al *Allocator) Unassign(a netip.Addr) {
+	al.assigned.Set(a, time.Time{})
+	al.Arrived(a)
+	delete(al.ours, a)
 }
 
 // Own notes that an endpoint of one of weft's networks has an address.
-func (b *Allocator) Own(a netip.Addr) {
-	if !b.assigned.Get(a).IsZero() {
-		b.ours[a] = true
+func (al *Allocator) Own(a netip.Addr) {
+	if !al.assigned.Get(a).IsZero() {
+		al.ours[a] = true
 	}
 }
 
 // Owned returns the assigned addresses that an endpoint of one of weft's networks has or had.
-func (b *Allocator) Owned() map[netip.Addr]bool { return maps.Clone(b.ours) }
+func (al *Allocator) Owned() map[netip.Addr]bool { return maps.Clone(al.ours) }
 
 // Fresh reports whether an address was assigned recently, within StrandedAfter.
-func (b *Allocator) Fresh(a netip.Addr, now time.Time) bool {
-	return now.Sub(b.assigned.Get(a)) <= StrandedAfter
+func (al *Allocator) Fresh(a netip.Addr, now time.Time) bool {
+	return now.Sub(al.assigned.Get(a)) <= StrandedAfter
 }
 
 // Former reports whether an earlier process assigned an address, so long ago that its endpoint either exists or never
 // will.
-func (b *Allocator) Former(a netip.Addr, now time.Time) bool {
-	return b.Old(a) && now.Sub(b.assigned.Get(a)) >= awaitTime
+func (al *Allocator) Former(a netip.Addr, now time.Time) bool {
+	return al.Old(a) && now.Sub(al.assigned.Get(a)) >= awaitTime
 }
 
 // Stale returns the addresses that were assigned more than StrandedAfter ago.
-func (b *Allocator) Stale(now time.Time) (list []netip.Addr) {
-	for a := range b.assigned.All {
-		if !b.Fresh(a, now) {
+func (al *Allocator) Stale(now time.Time) (list []netip.Addr) {
+	for a := range al.assigned.All {
+		if !al.Fresh(a, now) {
 			list = append(list, a)
 		}
 	}
@@ -78,51 +78,51 @@ func (b *Allocator) Stale(now time.Time) (list []netip.Addr) {
 }
 
 // Await notes that the endpoint of an address is awaited. who is the container's name, if known.
-func (b *Allocator) Await(a netip.Addr, since time.Time, who string) {
-	b.wait(a, waiting{since: since, who: who})
+func (al *Allocator) Await(a netip.Addr, since time.Time, who string) {
+	al.wait(a, waiting{since: since, who: who})
 }
 
 // wait stores the wait state of an address. After a start, all addresses have the same state and share one value.
-func (b *Allocator) wait(a netip.Addr, w waiting) {
-	if b.last == nil || *b.last != w {
-		b.last = &w
+func (al *Allocator) wait(a netip.Addr, w waiting) {
+	if al.last == nil || *al.last != w {
+		al.last = &w
 	}
-	b.awaited.Set(a, b.last)
+	al.awaited.Set(a, al.last)
 }
 
 // Arrived ends the wait for an endpoint.
-func (b *Allocator) Arrived(a netip.Addr) { b.awaited.Set(a, nil) }
+func (al *Allocator) Arrived(a netip.Addr) { al.awaited.Set(a, nil) }
 
 // Since returns the time since which the endpoint of an address is awaited, or zero.
-func (b *Allocator) Since(a netip.Addr) time.Time {
-	if w := b.awaited.Get(a); w != nil {
+func (al *Allocator) Since(a netip.Addr) time.Time {
+	if w := al.awaited.Get(a); w != nil {
 		return w.since
 	}
 	return time.Time{}
 }
 
 // Requester returns the name of the container for which an address was requested, while its endpoint is awaited.
-func (b *Allocator) Requester(a netip.Addr) string {
-	if w := b.awaited.Get(a); w != nil {
+func (al *Allocator) Requester(a netip.Addr) string {
+	if w := al.awaited.Get(a); w != nil {
 		return w.who
 	}
 	return ""
 }
 
 // Awaited returns the addresses whose endpoints are awaited for a container, and since when.
-func (b *Allocator) Awaited(who string) map[netip.Addr]time.Time {
-	return b.waits(func(w *waiting) bool { return w.who == who })
+func (al *Allocator) Awaited(who string) map[netip.Addr]time.Time {
+	return al.waits(func(w *waiting) bool { return w.who == who })
 }
 
 // Overdue returns the addresses whose endpoints should exist by now, and since when they are
 // awaited.
-func (b *Allocator) Overdue(now time.Time) map[netip.Addr]time.Time {
-	return b.waits(func(w *waiting) bool { return now.Sub(w.since) >= awaitTime })
+func (al *Allocator) Overdue(now time.Time) map[netip.Addr]time.Time {
+	return al.waits(func(w *waiting) bool { return now.Sub(w.since) >= awaitTime })
 }
 
-func (b *Allocator) waits(match func(*waiting) bool) map[netip.Addr]time.Time {
+func (al *Allocator) waits(match func(*waiting) bool) map[netip.Addr]time.Time {
 	list := map[netip.Addr]time.Time{}
-	for a, w := range b.awaited.All {
+	for a, w := range al.awaited.All {
 		if match(w) {
 			list[a] = w.since
 		}
@@ -132,15 +132,15 @@ func (b *Allocator) waits(match func(*waiting) bool) map[netip.Addr]time.Time {
 
 // NoteCheck records the result of a check for the endpoint of an address that has been awaited since the given time.
 // lost means that the check found no endpoint. NoteCheck reports whether the previous check found none either.
-func (b *Allocator) NoteCheck(a netip.Addr, since time.Time, lost bool, now time.Time) (again bool) {
-	w := b.awaited.Get(a)
+func (al *Allocator) NoteCheck(a netip.Addr, since time.Time, lost bool, now time.Time) (again bool) {
+	w := al.awaited.Get(a)
 	switch {
 	case w == nil || !w.since.Equal(since): // the address was released meanwhile
 		return false
-	case lost || b.Old(a) && now.Sub(since) < awaitStart:
-		b.wait(a, waiting{since, w.who, lost})
+	case lost || al.Old(a) && now.Sub(since) < awaitStart:
+		al.wait(a, waiting{since, w.who, lost})
 	default:
-		b.Arrived(a)
+		al.Arrived(a)
 	}
 	return lost && w.missed
 }

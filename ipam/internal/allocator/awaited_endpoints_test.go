@@ -10,23 +10,23 @@ import (
 func TestAddressWithoutEndpointIsLostAfterTwoChecks(t *testing.T) {
 	a, start := netip.MustParseAddr("10.0.0.5"), time.Now()
 	late := start.Add(awaitTime)
-	b := New(Lowest, start)
-	b.Take(a)
-	b.Await(a, start, "web")
-	if len(b.Overdue(late.Add(-1))) > 0 || len(b.Overdue(late)) != 1 || len(b.Awaited("db")) > 0 || len(b.Awaited("web")) != 1 {
-		t.Errorf("due %v, of db %v", b.Overdue(late), b.Awaited("db"))
+	al := New(Lowest, start)
+	al.Take(a)
+	al.Await(a, start, "web")
+	if len(al.Overdue(late.Add(-1))) > 0 || len(al.Overdue(late)) != 1 || len(al.Awaited("db")) > 0 || len(al.Awaited("web")) != 1 {
+		t.Errorf("due %v, of db %v", al.Overdue(late), al.Awaited("db"))
 	}
-	if b.NoteCheck(a, start, true, late) || !b.NoteCheck(a, start, true, late) {
+	if al.NoteCheck(a, start, true, late) || !al.NoteCheck(a, start, true, late) {
 		t.Error("want two checks")
 	}
-	b.NoteCheck(a, start, false, late)
-	if !b.Since(a).IsZero() {
+	al.NoteCheck(a, start, false, late)
+	if !al.Since(a).IsZero() {
 		t.Error("still awaited with an endpoint")
 	}
-	b.Await(a, start, "")
-	b.Assign(a, start)
-	b.Free(a)
-	if b.NoteCheck(a, start, true, late) || len(b.Stale(late.Add(StrandedAfter))) > 0 {
+	al.Await(a, start, "")
+	al.Assign(a, start)
+	al.Free(a)
+	if al.NoteCheck(a, start, true, late) || len(al.Stale(late.Add(StrandedAfter))) > 0 {
 		t.Error("a free address waits for an endpoint")
 	}
 }

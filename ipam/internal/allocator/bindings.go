@@ -41,8 +41,8 @@ func Unqualified(name string) string {
 }
 
 // BindingsOf returns the bindings in effect for a container's name, qualified or not.
-func (b *Allocator) BindingsOf(name string) (list []Binding) {
-	for _, n := range b.byName {
+func (al *Allocator) BindingsOf(name string) (list []Binding) {
+	for _, n := range al.byName {
 		if Unqualified(n.Name) == name {
 			list = append(list, *n)
 		}
@@ -51,16 +51,16 @@ func (b *Allocator) BindingsOf(name string) (list []Binding) {
 }
 
 // ReservedFor returns the name that an address is reserved for, or "".
-func (b *Allocator) ReservedFor(a netip.Addr) string { return b.owners[a] }
+func (al *Allocator) ReservedFor(a netip.Addr) string { return al.owners[a] }
 
 // Reserved returns the reserved addresses.
-func (b *Allocator) Reserved() []netip.Addr { return slices.Collect(maps.Keys(b.owners)) }
+func (al *Allocator) Reserved() []netip.Addr { return slices.Collect(maps.Keys(al.owners)) }
 
 // Named returns the binding of a name, or the zero Binding.
-func (b *Allocator) Named(name string) Binding { return value(b.byName[name]) }
+func (al *Allocator) Named(name string) Binding { return value(al.byName[name]) }
 
 // At returns the binding of an address, or the zero Binding.
-func (b *Allocator) At(a netip.Addr) Binding { return value(b.byAddr[a]) }
+func (al *Allocator) At(a netip.Addr) Binding { return value(al.byAddr[a]) }
 
 func value(n *Binding) Binding {
 	if n == nil {
@@ -69,68 +69,68 @@ func value(n *Binding) Binding {
 	return *n
 }
 
-// Bindings returns all bindings. If other hosts keep several addresses for one name, [Book.Named] returns the binding
+// Bindings returns all bindings. If other hosts keep several addresses for one name, [Allocator.Named] returns the binding
 // that is in effect.
-func (b *Allocator) Bindings() []Binding {
-	out := make([]Binding, 0, len(b.byAddr))
-	for _, n := range b.byAddr {
+func (al *Allocator) Bindings() []Binding {
+	out := make([]Binding, 0, len(al.byAddr))
+	for _, n := range al.byAddr {
 		out = append(out, *n)
 	}
 	return out
 }
 
 // Rule replaces the pool's rules. It returns the bindings that the new reservations displace.
-func (b *Allocator) Rule(r Rules) (lost []Binding) {
-	for a := range b.owners {
-		delete(b.owners, a)
-		b.unhold(a)
+func (al *Allocator) Rule(r Rules) (lost []Binding) {
+	for a := range al.owners {
+		delete(al.owners, a)
+		al.unhold(a)
 	}
-	b.rules = r
+	al.rules = r
 	for name, a := range r.Reserved {
-		lost = append(lost, b.Unbind(a)...)
-		if n := b.byName[name]; n != nil {
-			lost = append(lost, b.Unbind(n.Address)...)
+		lost = append(lost, al.Unbind(a)...)
+		if n := al.byName[name]; n != nil {
+			lost = append(lost, al.Unbind(n.Address)...)
 		}
-		b.owners[a] = name
-		b.holdBack(a)
+		al.owners[a] = name
+		al.holdBack(a)
 	}
 	return lost
 }
 
 // AddressFor returns the address that is reserved for or bound to a name. reserved means that the user configured it,
 // second that another container of that name already has it.
-func (b *Allocator) AddressFor(name string) (a netip.Addr, reserved, second bool) {
-	a, reserved = b.rules.Reserved[name]
+func (al *Allocator) AddressFor(name string) (a netip.Addr, reserved, second bool) {
+	a, reserved = al.rules.Reserved[name]
 	if !reserved {
-		a = b.Named(name).Address
+		a = al.Named(name).Address
 	}
-	return a, reserved, a.IsValid() && b.taken.has(a) && !b.doubtful.has(a)
+	return a, reserved, a.IsValid() && al.taken.has(a) && !al.doubtful.has(a)
 }
 
 // Binds reports whether assigning an address to a name creates a binding.
-func (b *Allocator) Binds(name string, a netip.Addr) bool {
-	_, reserved := b.rules.Reserved[name]
-	return name != "" && !reserved && b.owners[a] == "" && b.rules.Keep != 0
+func (al *Allocator) Binds(name string, a netip.Addr) bool {
+	_, reserved := al.rules.Reserved[name]
+	return name != "" && !reserved && al.owners[a] == "" && al.rules.Keep != 0
 }
 
 // Bind notes that a taken address was given to a name, or to a container without a name, and stops holding it back. rev
 // is the revision of the record, if known. news means that the binding has yet to be written.
-func (b *Allocator) Bind(name string, a netip.Addr, rev uint64) (lost []Binding, news bool) {
-	b.EndHold(a)
-	if n := b.byAddr[a]; n != nil && n.Name != name {
-		lost = append(lost, b.unbind(n))
+func (al *Allocator) Bind(name string, a netip.Addr, rev uint64) (lost []Binding, news bool) {
+	al.EndHold(a)
+	if n := al.byAddr[a]; n != nil && n.Name != name {
+		lost = append(lost, al.unbind(n))
 	}
-	if !b.Binds(name, a) {
+	if !al.Binds(name, a) {
 		return lost, false
 	}
-	n := b.byName[name]
+	n := al.byName[name]
 	if n == nil {
 		n = &Binding{Name: name}
-		b.byName[name] = n
+		al.byName[name] = n
 	}
 	if n.Address != a {
-		delete(b.byAddr, n.Address)
-		b.EndHold(n.Address)
+		delete(al.byAddr, n.Address)
+		al.EndHold(n.Address)
 		n.Rev = 0
 	}
 	news = n.Rev == 0
@@ -138,34 +138,34 @@ func (b *Allocator) Bind(name string, a netip.Addr, rev uint64) (lost []Binding,
 	if rev != 0 {
 		n.Rev = rev
 	}
-	b.byAddr[a] = n
+	al.byAddr[a] = n
 	return lost, news
 }
 
 // AdoptBinding adopts a binding from disk or from another host, or removes the address's binding if n has no name. If a
 // name has two addresses, the newer binding is in effect. The other address is held back until the pool needs it, like
 // any binding.
-func (b *Allocator) AdoptBinding(a netip.Addr, n Binding) {
-	if had := b.byAddr[a]; had != nil {
-		b.unbind(had)
+func (al *Allocator) AdoptBinding(a netip.Addr, n Binding) {
+	if had := al.byAddr[a]; had != nil {
+		al.unbind(had)
 	}
-	if n.Name == "" || b.owners[a] != "" {
+	if n.Name == "" || al.owners[a] != "" {
 		return
 	}
 	n.Address = a
-	b.byAddr[a] = &n
-	if o := b.byName[n.Name]; o == nil || o.Rev < n.Rev {
-		b.byName[n.Name] = &n
+	al.byAddr[a] = &n
+	if o := al.byName[n.Name]; o == nil || o.Rev < n.Rev {
+		al.byName[n.Name] = &n
 	}
-	if !b.taken.has(a) {
-		b.holdBackIn(&b.bound, release{a, n.Released})
+	if !al.taken.has(a) {
+		al.holdBackIn(&al.bound, release{a, n.Released})
 	}
 }
 
 // Wrote notes the revision at which a binding was written, or 0 if it was not, and reports whether
 // the binding is still the same.
-func (b *Allocator) Wrote(was Binding, rev uint64) (same bool) {
-	n := b.byName[was.Name]
+func (al *Allocator) Wrote(was Binding, rev uint64) (same bool) {
+	n := al.byName[was.Name]
 	if n == nil {
 		return false
 	}
@@ -178,22 +178,22 @@ func (b *Allocator) Wrote(was Binding, rev uint64) (same bool) {
 }
 
 // unbind removes a binding.
-func (b *Allocator) unbind(n *Binding) Binding {
-	if b.byName[n.Name] == n {
-		delete(b.byName, n.Name)
+func (al *Allocator) unbind(n *Binding) Binding {
+	if al.byName[n.Name] == n {
+		delete(al.byName, n.Name)
 	}
-	if b.byAddr[n.Address] == n {
-		delete(b.byAddr, n.Address)
+	if al.byAddr[n.Address] == n {
+		delete(al.byAddr, n.Address)
 	}
 	return *n
 }
 
 // Unbind stops holding an address back, and removes and returns its binding, if any.
-func (b *Allocator) Unbind(a netip.Addr) (lost []Binding) {
-	if n := b.byAddr[a]; n != nil {
-		lost = append(lost, b.unbind(n))
+func (al *Allocator) Unbind(a netip.Addr) (lost []Binding) {
+	if n := al.byAddr[a]; n != nil {
+		lost = append(lost, al.unbind(n))
 	}
-	b.EndHold(a)
+	al.EndHold(a)
 	return lost
 }
 
@@ -202,20 +202,20 @@ func (b *Allocator) Unbind(a netip.Addr) (lost []Binding) {
 const maxExpired = 16
 
 // Expire frees the addresses whose quarantine or keep time is over, and returns the bindings that this ends.
-func (b *Allocator) Expire(now time.Time) (lost []Binding) {
+func (al *Allocator) Expire(now time.Time) (lost []Binding) {
 	for {
-		r, ok := b.front(&b.quarantined)
-		if !ok || now.Sub(r.at) < b.rules.quarantine() {
+		r, ok := al.front(&al.quarantined)
+		if !ok || now.Sub(r.at) < al.rules.quarantine() {
 			break
 		}
-		b.EndHold(r.addr)
+		al.EndHold(r.addr)
 	}
-	for b.rules.Keep >= 0 && len(lost) < maxExpired {
-		r, ok := b.front(&b.bound)
-		if !ok || now.Sub(r.at) < b.rules.Keep {
+	for al.rules.Keep >= 0 && len(lost) < maxExpired {
+		r, ok := al.front(&al.bound)
+		if !ok || now.Sub(r.at) < al.rules.Keep {
 			break
 		}
-		lost = append(lost, b.Unbind(r.addr)...)
+		lost = append(lost, al.Unbind(r.addr)...)
 	}
 	return lost
 }
@@ -223,15 +223,15 @@ func (b *Allocator) Expire(now time.Time) (lost []Binding) {
 // Oldest frees the held-back address that was released first, for when no other may be chosen. It returns the binding
 // that this ends, if there is one. Addresses that containers request with --ip go last: those containers would not
 // start without them.
-func (b *Allocator) Oldest(s Search) (a netip.Addr, lost []Binding, ok bool) {
+func (al *Allocator) Oldest(s Search) (a netip.Addr, lost []Binding, ok bool) {
 	var at time.Time
 	asked := false
-	for addr, t := range b.since {
+	for addr, t := range al.since {
 		// An address that is being written for its name is already taken.
-		if addr.Less(s.First) || s.Last.Less(addr) || b.taken.has(addr) || s.Skip(addr) {
+		if addr.Less(s.First) || s.Last.Less(addr) || al.taken.has(addr) || s.Skip(addr) {
 			continue
 		}
-		by := IsNumber(b.At(addr).Name)
+		by := IsNumber(al.At(addr).Name)
 		if !ok || asked && !by || asked == by && (t.Before(at) || t.Equal(at) && addr.Less(a)) {
 			a, at, asked, ok = addr, t, by, true
 		}
@@ -239,33 +239,33 @@ func (b *Allocator) Oldest(s Search) (a netip.Addr, lost []Binding, ok bool) {
 	if !ok {
 		return a, nil, false
 	}
-	return a, b.Unbind(a), true
+	return a, al.Unbind(a), true
 }
 
 // BoundToGeneratedName reports whether an address is not taken, and bound to a generated name.
-func (b *Allocator) BoundToGeneratedName(a netip.Addr) bool {
-	return b.IsGenerated != nil && !b.taken.has(a) && b.IsGenerated(Unqualified(b.At(a).Name))
+func (al *Allocator) BoundToGeneratedName(a netip.Addr) bool {
+	return al.IsGenerated != nil && !al.taken.has(a) && al.IsGenerated(Unqualified(al.At(a).Name))
 }
 
-// OldestGenerated is like [Book.Oldest], but frees only an address that is bound to a generated name.
-func (b *Allocator) OldestGenerated(s Search) (a netip.Addr, lost []Binding, ok bool) {
+// OldestGenerated is like [Allocator.Oldest], but frees only an address that is bound to a generated name.
+func (al *Allocator) OldestGenerated(s Search) (a netip.Addr, lost []Binding, ok bool) {
 	skip := s.Skip
-	s.Skip = func(a netip.Addr) bool { return !b.BoundToGeneratedName(a) || skip(a) }
-	return b.Oldest(s)
+	s.Skip = func(a netip.Addr) bool { return !al.BoundToGeneratedName(a) || skip(a) }
+	return al.Oldest(s)
 }
 
 // trim ends the oldest bindings if there are too many, first those of generated names.
-func (b *Allocator) trim() (lost []Binding) {
-	for len(b.byName) > maxNames {
-		r, ok := b.front(&b.bound)
+func (al *Allocator) trim() (lost []Binding) {
+	for len(al.byName) > maxNames {
+		r, ok := al.front(&al.bound)
 		if !ok {
 			break
 		}
-		at := slices.IndexFunc(b.bound, func(r release) bool { return b.since[r.addr].Equal(r.at) && b.BoundToGeneratedName(r.addr) })
+		at := slices.IndexFunc(al.bound, func(r release) bool { return al.since[r.addr].Equal(r.at) && al.BoundToGeneratedName(r.addr) })
 		if at >= 0 {
-			r = b.bound[at]
+			r = al.bound[at]
 		}
-		lost = append(lost, b.Unbind(r.addr)...)
+		lost = append(lost, al.Unbind(r.addr)...)
 	}
 	return lost
 }

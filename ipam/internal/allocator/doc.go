@@ -1,7 +1,7 @@
 // Package allocator chooses the addresses of one pool. It tracks which are taken (allocated), which are bound to a
 // name, which are in quarantine, which wait for their endpoint, and which is next.
 //
-// It does no I/O, reads no clock, and has no lock: times are arguments, and the owner of a [Book]
+// It does no I/O, reads no clock, and has no lock: times are arguments, and the owner of an [Allocator]
 // guards it. It does not know where addresses come from, who has them, or where they are recorded.
 //
 // # Words

@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is a simple reference implementation of a Book, with one entry for each address.
+// model is a simple reference implementation of an Allocator, with one entry for each address.
 type model struct {
 	order        Order
 	rules        Rules
@@ -169,14 +169,14 @@ func (p *model) print() (s string) {
 	return s
 }
 
-func printAllocator(b *Allocator, p *model) (s string) {
+func printAllocator(al *Allocator, p *model) (s string) {
 	for _, l := range p.all() {
-		s += fmt.Sprintln(l.addr, b.Taken(l.addr), b.Old(l.addr), b.ReservedFor(l.addr) != "", b.At(l.addr).Name)
+		s += fmt.Sprintln(l.addr, al.Taken(l.addr), al.Old(l.addr), al.ReservedFor(l.addr) != "", al.At(l.addr).Name)
 	}
 	return s
 }
 
-// This test applies random operations to a Book and to the model, and compares every result.
+// This test applies random operations to an Allocator and to the model, and compares every result.
 func TestAllocatorMatchesModelUnderRandomOperations(t *testing.T) {
 	t.Parallel()
 	first := netip.MustParseAddr("10.0.0.1")
@@ -187,7 +187,7 @@ func TestAllocatorMatchesModelUnderRandomOperations(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		start := time.Unix(1_800_000_000, 0)
 		order := rapid.SampledFrom([]Order{Lowest, InTurn, OwnFirst}).Draw(r, "order")
-		b, p := New(order, start), &model{order: order, started: start, now: start, entries: map[netip.Addr]*entry{}}
+		al, p := New(order, start), &model{order: order, started: start, now: start, entries: map[netip.Addr]*entry{}}
 		for _, a := range addrs {
 			p.entry(a)
 		}
@@ -215,7 +215,7 @@ func TestAllocatorMatchesModelUnderRandomOperations(t *testing.T) {
 			if rapid.Bool().Draw(r, "reserves") {
 				rules.Reserved = map[string]netip.Addr{"r": address.Draw(r, "reserved")}
 			}
-			b.Rule(rules)
+			al.Rule(rules)
 			p.rule(rules)
 		}
 		tick := func() { p.now = p.now.Add(time.Millisecond) } // give each release its own time
@@ -225,64 +225,64 @@ func TestAllocatorMatchesModelUnderRandomOperations(t *testing.T) {
 			"wait": func(r *rapid.T) {
 				p.now = p.now.Add(rapid.SampledFrom([]time.Duration{1, 2, 5, 8, 30, 100}).Draw(r, "seconds") * time.Second)
 			},
-			"expire": func(*rapid.T) { b.Expire(p.now); p.expire() },
-			"take":   func(r *rapid.T) { a := address.Draw(r, "address"); b.Take(a); p.entry(a).taken = true },
+			"expire": func(*rapid.T) { al.Expire(p.now); p.expire() },
+			"take":   func(r *rapid.T) { a := address.Draw(r, "address"); al.Take(a); p.entry(a).taken = true },
 			"old": func(r *rapid.T) {
 				a := address.Draw(r, "address")
-				b.TakeOld(a)
+				al.TakeOld(a)
 				p.entry(a).taken, p.entry(a).old = true, true
 			},
 			"choose": func(r *rapid.T) {
 				s := search(r)
-				a, ok := b.Next(s, p.now)
+				a, ok := al.Next(s, p.now)
 				want, found := p.next(s)
 				same(r, "next", a, ok, want, found)
 				if !ok {
 					return
 				}
-				undo := b.Advance(a)
+				undo := al.Advance(a)
 				if rapid.Bool().Draw(r, "fails") {
 					undo()
 					return
 				}
-				b.Take(a)
-				b.Chose(a)
+				al.Take(a)
+				al.Chose(a)
 				p.entry(a).taken, p.entry(a).chosen, p.after = true, true, a
 			},
 			"oldest": func(r *rapid.T) {
 				s := search(r)
-				a, _, ok := b.Oldest(s)
+				a, _, ok := al.Oldest(s)
 				want, found := p.oldest(s)
 				same(r, "oldest", a, ok, want, found)
 			},
 			"bind": func(r *rapid.T) {
 				a, n := address.Draw(r, "address"), name.Draw(r, "name")
-				if !b.Taken(a) {
+				if !al.Taken(a) {
 					return
 				}
 				if n == "" && rapid.Bool().Draw(r, "by number") {
 					n = Number(a)
 				}
-				b.Bind(n, a, 0)
+				al.Bind(n, a, 0)
 				p.bind(n, a)
 			},
 			"give back": func(r *rapid.T) {
 				a, key := address.Draw(r, "address"), name.Draw(r, "key")
 				tick()
-				b.Take(a) // the address may have been free
-				b.Return(a, key, p.now)
+				al.Take(a) // the address may have been free
+				al.Return(a, key, p.now)
 				p.release(a, key)
 			},
 			"free": func(r *rapid.T) {
 				a := address.Draw(r, "address")
-				b.Free(a)
+				al.Free(a)
 				l := p.entry(a)
 				l.taken, l.chosen, l.doubtful = false, false, false
 			},
 			"far": func(r *rapid.T) {
 				a := address.Draw(r, "address")
 				tick()
-				b.ReturnRemote(a, p.now)
+				al.ReturnRemote(a, p.now)
 				l := p.entry(a)
 				l.unbind()
 				l.taken, l.chosen, l.doubtful = false, false, false
@@ -291,21 +291,21 @@ func TestAllocatorMatchesModelUnderRandomOperations(t *testing.T) {
 				}
 			},
 			"doubt": func(*rapid.T) {
-				b.Doubt()
+				al.Doubt()
 				for _, l := range p.entries {
 					l.doubtful = l.taken
 				}
 			},
 			"confirm": func(r *rapid.T) {
 				a := address.Draw(r, "address")
-				if got, want := b.Confirm(a), p.entry(a).doubtful; got != want {
+				if got, want := al.Confirm(a), p.entry(a).doubtful; got != want {
 					r.Fatalf("%s was in doubt: %v, want %v", a, got, want)
 				}
 				p.entry(a).doubtful = false
 			},
 			"next in doubt": func(r *rapid.T) {
 				s := search(r)
-				a, ok := b.NextDoubtful(s)
+				a, ok := al.NextDoubtful(s)
 				at := slices.IndexFunc(p.all(), func(l *entry) bool {
 					return l.doubtful && !l.addr.Less(s.First) && !s.Last.Less(l.addr) && !s.Skip(l.addr)
 				})
@@ -317,17 +317,17 @@ func TestAllocatorMatchesModelUnderRandomOperations(t *testing.T) {
 				}
 			},
 			"": func(r *rapid.T) {
-				if got, want := printAllocator(b, p), p.print(); got != want {
-					r.Fatalf("book\n%s\nwant\n%s", got, want)
+				if got, want := printAllocator(al, p), p.print(); got != want {
+					r.Fatalf("allocator\n%s\nwant\n%s", got, want)
 				}
 				for _, s := range []Search{{}, {Lowest: true}, {Again: true}} {
 					s.First, s.Last, s.Skip = addrs[0], addrs[5], func(netip.Addr) bool { return false }
-					a, ok := b.Next(s, p.now)
+					a, ok := al.Next(s, p.now)
 					want, found := p.next(s)
 					same(r, "next", a, ok, want, found)
 				}
 				for _, n := range []string{"a", "b", "c", "r"} {
-					a, reserved, second := b.AddressFor(n)
+					a, reserved, second := al.AddressFor(n)
 					want, isReserved := p.rules.Reserved[n]
 					if l := p.named(n); l != nil {
 						want = l.addr
@@ -337,8 +337,8 @@ func TestAllocatorMatchesModelUnderRandomOperations(t *testing.T) {
 					}
 				}
 				keys := p.recent(slices.DeleteFunc(p.all(), func(l *entry) bool { return l.key == "" || l.key == "r" }))
-				key, ok := b.RecentKey(p.now, func(key string) bool { return key == "r" })
-				if ok != (len(keys) > 0) || ok && key != slices.MinFunc(keys, func(a, b *entry) int { return cmp.Compare(a.key, b.key) }).key {
+				key, ok := al.RecentKey(p.now, func(key string) bool { return key == "r" })
+				if ok != (len(keys) > 0) || ok && key != slices.MinFunc(keys, func(a, al *entry) int { return cmp.Compare(a.key, al.key) }).key {
 					r.Fatalf("key %q %v of %d", key, ok, len(keys))
 				}
 				since := p.now.Add(-20 * time.Second)
@@ -346,7 +346,7 @@ func TestAllocatorMatchesModelUnderRandomOperations(t *testing.T) {
 				if slices.ContainsFunc(p.all(), func(l *entry) bool { return l.chosen }) {
 					back = nil
 				}
-				if got := b.Returned(since); len(got) != len(back) {
+				if got := al.Returned(since); len(got) != len(back) {
 					r.Fatalf("given back: %v, want %d", got, len(back))
 				}
 			},
@@ -356,18 +356,18 @@ func TestAllocatorMatchesModelUnderRandomOperations(t *testing.T) {
 
 // Names without a container are dropped, the oldest first, and the queue that orders them does not grow.
 func TestOldestBindingsAreDroppedAboveLimit(t *testing.T) {
-	b, now := New(Lowest, time.Time{}), time.Unix(1_800_000_000, 0)
-	b.Rule(Rules{Keep: -1})
+	al, now := New(Lowest, time.Time{}), time.Unix(1_800_000_000, 0)
+	al.Rule(Rules{Keep: -1})
 	a := netip.MustParseAddr("10.0.0.1")
 	for n := range 3 * maxNames {
-		b.Take(a)
-		b.Bind(fmt.Sprint("n", n), a, 0)
+		al.Take(a)
+		al.Bind(fmt.Sprint("n", n), a, 0)
 		now = now.Add(time.Second)
-		if lost := b.Return(a, "", now); len(lost) != min(1, max(0, n+1-maxNames)) || len(lost) == 1 && lost[0].Name != fmt.Sprint("n", n-maxNames) {
+		if lost := al.Return(a, "", now); len(lost) != min(1, max(0, n+1-maxNames)) || len(lost) == 1 && lost[0].Name != fmt.Sprint("n", n-maxNames) {
 			t.Fatalf("after %d names %v are lost", n+1, lost)
 		}
-		if len(b.bound) > 2*maxNames+minQueue {
-			t.Fatalf("a queue of %d", len(b.bound))
+		if len(al.bound) > 2*maxNames+minQueue {
+			t.Fatalf("a queue of %d", len(al.bound))
 		}
 		a = a.Next()
 	}

@@ -22,27 +22,27 @@ type Search struct {
 }
 
 // Next returns the next free address that is not held back, if there is one.
-func (b *Allocator) Next(s Search, now time.Time) (netip.Addr, bool) {
+func (al *Allocator) Next(s Search, now time.Time) (netip.Addr, bool) {
 	if s.Again {
-		if a, ok := b.nextRecent(s, now); ok {
+		if a, ok := al.nextRecent(s, now); ok {
 			return a, true
 		}
 	}
-	if a, ok := b.nextPreferred(s); ok {
+	if a, ok := al.nextPreferred(s); ok {
 		return a, true
 	}
-	from := b.cursor
+	from := al.cursor
 	if s.Lowest || !from.IsValid() || from.Less(s.First) || s.Last.Less(from) {
 		from = s.First
 	}
-	if a, ok := b.free(from, s.Last, s); ok || from == s.First {
+	if a, ok := al.free(from, s.Last, s); ok || from == s.First {
 		return a, ok
 	}
-	return b.free(s.First, from.Prev(), s)
+	return al.free(s.First, from.Prev(), s)
 }
 
 // nextPreferred returns the first free address in the preferred ranges of a search.
-func (b *Allocator) nextPreferred(s Search) (netip.Addr, bool) {
+func (al *Allocator) nextPreferred(s Search) (netip.Addr, bool) {
 	for _, r := range s.Preferred {
 		first, last := r.From(), r.To()
 		if first.Less(s.First) {
@@ -54,7 +54,7 @@ func (b *Allocator) nextPreferred(s Search) (netip.Addr, bool) {
 		if last.Less(first) {
 			continue
 		}
-		if a, ok := b.free(first, last, s); ok {
+		if a, ok := al.free(first, last, s); ok {
 			return a, true
 		}
 	}
@@ -62,15 +62,15 @@ func (b *Allocator) nextPreferred(s Search) (netip.Addr, bool) {
 }
 
 // Available reports whether an address is neither taken nor held back.
-func (b *Allocator) Available(a netip.Addr) bool { _, ok := b.unavailable.next(a, a); return ok }
+func (al *Allocator) Available(a netip.Addr) bool { _, ok := al.unavailable.next(a, a); return ok }
 
-func (b *Allocator) free(first, last netip.Addr, s Search) (netip.Addr, bool) {
+func (al *Allocator) free(first, last netip.Addr, s Search) (netip.Addr, bool) {
 	jump := s.Jump
 	if jump == nil {
 		jump = netip.Addr.Next
 	}
 	for {
-		a, ok := b.unavailable.next(first, last)
+		a, ok := al.unavailable.next(first, last)
 		if !ok || !s.Skip(a) {
 			return a, ok
 		}
@@ -81,10 +81,10 @@ func (b *Allocator) free(first, last netip.Addr, s Search) (netip.Addr, bool) {
 }
 
 // Skipped returns the number of free addresses that a search skips.
-func (b *Allocator) Skipped(s Search) (n int) {
+func (al *Allocator) Skipped(s Search) (n int) {
 	mine := Search{Skip: func(a netip.Addr) bool { return !s.Skip(a) }}
 	for first := s.First; first.IsValid() && !s.Last.Less(first); n++ {
-		a, ok := b.free(first, s.Last, mine)
+		a, ok := al.free(first, s.Last, mine)
 		if !ok {
 			break
 		}
@@ -95,15 +95,15 @@ func (b *Allocator) Skipped(s Search) (n int) {
 
 // Advance makes the next search start after an address, unless the order is Lowest. undo reverts that, unless Advance
 // was called again since.
-func (b *Allocator) Advance(a netip.Addr) (undo func()) {
-	if b.order == Lowest {
+func (al *Allocator) Advance(a netip.Addr) (undo func()) {
+	if al.order == Lowest {
 		return func() {}
 	}
-	before, after := b.cursor, a.Next()
-	b.cursor = after
+	before, after := al.cursor, a.Next()
+	al.cursor = after
 	return func() {
-		if b.cursor == after {
-			b.cursor = before
+		if al.cursor == after {
+			al.cursor = before
 		}
 	}
 }

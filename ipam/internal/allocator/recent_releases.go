@@ -40,23 +40,23 @@ const (
 
 // Return frees an address that a container of this host released. It returns bindings that ended
 // because there are too many.
-func (b *Allocator) Return(a netip.Addr, key string, now time.Time) (lost []Binding) {
-	b.released(a, now)
-	b.noteRelease(Release{Address: a, Key: key, at: now})
-	b.Free(a)
-	return b.trim()
+func (al *Allocator) Return(a netip.Addr, key string, now time.Time) (lost []Binding) {
+	al.released(a, now)
+	al.noteRelease(Release{Address: a, Key: key, at: now})
+	al.Free(a)
+	return al.trim()
 }
 
-// Recall records an address that was released because the engine stopped, before this Book was created.
-func (b *Allocator) Recall(a netip.Addr, key string) {
-	b.noteRelease(Release{Address: a, Key: key, at: b.started.Add(-restartTime), start: true})
+// Recall records an address that was released because the engine stopped, before this Allocator was created.
+func (al *Allocator) Recall(a netip.Addr, key string) {
+	al.noteRelease(Release{Address: a, Key: key, at: al.started.Add(-restartTime), start: true})
 }
 
 // Returned returns the free addresses that were released since a time. It returns none if an address that this host
 // chose is still taken, because that shows that the engine is not stopping.
-func (b *Allocator) Returned(since time.Time) (out []Release) {
-	for _, r := range b.releases {
-		if b.chosen.len() == 0 && !b.taken.has(r.Address) && !r.at.Before(since) {
+func (al *Allocator) Returned(since time.Time) (out []Release) {
+	for _, r := range al.releases {
+		if al.chosen.len() == 0 && !al.taken.has(r.Address) && !r.at.Before(since) {
 			out = append(out, r)
 		}
 	}
@@ -65,11 +65,11 @@ func (b *Allocator) Returned(since time.Time) (out []Release) {
 
 // RecentlyReleased returns the available addresses that this host's containers have released lately or at the last
 // shutdown, in ascending order. It includes those that are in quarantine because the engine released them at its start.
-func (b *Allocator) RecentlyReleased() (list []netip.Addr) {
-	for _, r := range b.releases {
+func (al *Allocator) RecentlyReleased() (list []netip.Addr) {
+	for _, r := range al.releases {
 		a := r.Address
-		unused := !b.taken.has(a) && b.owners[a] == "" && b.byAddr[a] == nil
-		if b.Available(a) || r.start && unused {
+		unused := !al.taken.has(a) && al.owners[a] == "" && al.byAddr[a] == nil
+		if al.Available(a) || r.start && unused {
 			list = append(list, a)
 		}
 	}
@@ -77,23 +77,23 @@ func (b *Allocator) RecentlyReleased() (list []netip.Addr) {
 	return list
 }
 
-func (b *Allocator) noteRelease(r Release) {
-	if b.order == InTurn {
+func (al *Allocator) noteRelease(r Release) {
+	if al.order == InTurn {
 		return
 	}
-	r.start = r.start || b.old.remove(r.Address) && r.at.Sub(b.started) < startTime
-	b.releases = slices.DeleteFunc(b.releases, func(o Release) bool {
-		return o.Address == r.Address || b.order == Lowest && r.at.Sub(o.at) > startedTime
+	r.start = r.start || al.old.remove(r.Address) && r.at.Sub(al.started) < startTime
+	al.releases = slices.DeleteFunc(al.releases, func(o Release) bool {
+		return o.Address == r.Address || al.order == Lowest && r.at.Sub(o.at) > startedTime
 	})
-	b.releases = append(b.releases[max(0, len(b.releases)+1-maxRecent):], r)
+	al.releases = append(al.releases[max(0, len(al.releases)+1-maxRecent):], r)
 }
 
 // recent returns the usable addresses that may belong to a restarting container. With OwnFirst,
 // these are all usable ones.
-func (b *Allocator) recent(now time.Time, usable func(Release) bool) []Release {
+func (al *Allocator) recent(now time.Time, usable func(Release) bool) []Release {
 	var last time.Time
 	var all []Release
-	for _, r := range b.releases {
+	for _, r := range al.releases {
 		if usable(r) {
 			all = append(all, r)
 			if r.at.After(last) {
@@ -102,7 +102,7 @@ func (b *Allocator) recent(now time.Time, usable func(Release) bool) []Release {
 		}
 	}
 	return slices.DeleteFunc(all, func(r Release) bool {
-		if b.order == OwnFirst || r.start && now.Sub(b.started) < startedTime {
+		if al.order == OwnFirst || r.start && now.Sub(al.started) < startedTime {
 			return false
 		}
 		// Measure from the last release, so that addresses released together expire together.
@@ -111,9 +111,9 @@ func (b *Allocator) recent(now time.Time, usable func(Release) bool) []Release {
 }
 
 // nextRecent returns the lowest address that was released only moments ago.
-func (b *Allocator) nextRecent(s Search, now time.Time) (a netip.Addr, ok bool) {
-	for _, r := range b.recent(now, func(r Release) bool {
-		return !r.Address.Less(s.First) && !s.Last.Less(r.Address) && !b.unavailable.has(r.Address) && !s.Skip(r.Address)
+func (al *Allocator) nextRecent(s Search, now time.Time) (a netip.Addr, ok bool) {
+	for _, r := range al.recent(now, func(r Release) bool {
+		return !r.Address.Less(s.First) && !s.Last.Less(r.Address) && !al.unavailable.has(r.Address) && !s.Skip(r.Address)
 	}) {
 		if !ok || r.Address.Less(a) {
 			a, ok = r.Address, true
@@ -124,8 +124,8 @@ func (b *Allocator) nextRecent(s Search, now time.Time) (a netip.Addr, ok bool) 
 
 // RecentKey returns the key of the last holder of an address that was released only moments ago. Of
 // several, it returns the lowest key that is not in use.
-func (b *Allocator) RecentKey(now time.Time, used func(key string) bool) (key string, ok bool) {
-	for _, r := range b.recent(now, func(r Release) bool { return r.Key != "" && !used(r.Key) }) {
+func (al *Allocator) RecentKey(now time.Time, used func(key string) bool) (key string, ok bool) {
+	for _, r := range al.recent(now, func(r Release) bool { return r.Key != "" && !used(r.Key) }) {
 		if !ok || len(r.Key) < len(key) || len(r.Key) == len(key) && r.Key < key {
 			key, ok = r.Key, true
 		}

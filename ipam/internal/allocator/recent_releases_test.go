@@ -16,14 +16,14 @@ func TestAddressesReleasedTogetherExpireTogether(t *testing.T) {
 		restartTime + time.Second/2: "10.0.0.2",
 		restartTime + time.Minute:   "10.0.0.1",
 	} {
-		b := New(Lowest, start.Add(-time.Hour))
+		al := New(Lowest, start.Add(-time.Hour))
 		for _, s := range []string{"10.0.0.2", "10.0.0.3"} {
-			b.Take(addr(s))
+			al.Take(addr(s))
 		}
-		b.Return(addr("10.0.0.2"), "", start)
-		b.Return(addr("10.0.0.3"), "", start.Add(time.Second))
+		al.Return(addr("10.0.0.2"), "", start)
+		al.Return(addr("10.0.0.3"), "", start.Add(time.Second))
 		search := Search{First: addr("10.0.0.1"), Last: addr("10.0.0.9"), Skip: func(netip.Addr) bool { return false }, Again: true}
-		if got, _ := b.Next(search, start.Add(after)); got != addr(want) {
+		if got, _ := al.Next(search, start.Add(after)); got != addr(want) {
 			t.Errorf("after %v the next is %s, want %s", after, got, want)
 		}
 	}

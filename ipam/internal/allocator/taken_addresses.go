@@ -59,7 +59,7 @@ type Allocator struct {
 	owners                map[netip.Addr]string
 	chosen                set // taken addresses that this host chose automatically
 	doubtful              set // taken addresses that may be granted once more
-	old                   set // addresses taken since before this Book was created
+	old                   set // addresses taken since before this Allocator was created
 	cursor                netip.Addr
 
 	byName map[string]*Binding
@@ -86,77 +86,77 @@ func New(o Order, started time.Time) *Allocator {
 }
 
 // Taken reports whether an address is taken.
-func (b *Allocator) Taken(a netip.Addr) bool { return b.taken.has(a) }
+func (al *Allocator) Taken(a netip.Addr) bool { return al.taken.has(a) }
 
 // Len returns the number of taken addresses.
-func (b *Allocator) Len() uint64 { return b.taken.len() }
+func (al *Allocator) Len() uint64 { return al.taken.len() }
 
 // Used returns the addresses that are taken or reserved and, if heldBack is set, also those in quarantine or bound to a
 // name. is4 is the family of the pool.
-func (b *Allocator) Used(is4, heldBack bool) []netip.Addr {
+func (al *Allocator) Used(is4, heldBack bool) []netip.Addr {
 	if heldBack {
-		return b.unavailable.list(is4)
+		return al.unavailable.list(is4)
 	}
-	return slices.AppendSeq(b.taken.list(is4), maps.Keys(b.owners))
+	return slices.AppendSeq(al.taken.list(is4), maps.Keys(al.owners))
 }
 
 // Within returns the number of taken addresses from first to last.
-func (b *Allocator) Within(first, last netip.Addr) uint64 { return b.taken.within(first, last) }
+func (al *Allocator) Within(first, last netip.Addr) uint64 { return al.taken.within(first, last) }
 
 // Take marks an address as taken (allocated). If the address is held back, it stays so after it is freed.
-func (b *Allocator) Take(a netip.Addr) {
-	b.taken.add(a)
-	b.unavailable.add(a)
+func (al *Allocator) Take(a netip.Addr) {
+	al.taken.add(a)
+	al.unavailable.add(a)
 }
 
-// TakeOld marks an address as taken since before this Book was created.
-func (b *Allocator) TakeOld(a netip.Addr) {
-	b.Take(a)
-	b.old.add(a)
+// TakeOld marks an address as taken since before this Allocator was created.
+func (al *Allocator) TakeOld(a netip.Addr) {
+	al.Take(a)
+	al.old.add(a)
 }
 
-// Old reports whether an address has been taken since before this Book was created.
-func (b *Allocator) Old(a netip.Addr) bool { return b.old.has(a) }
+// Old reports whether an address has been taken since before this Allocator was created.
+func (al *Allocator) Old(a netip.Addr) bool { return al.old.has(a) }
 
 // Chose records that this host chose a taken address automatically.
-func (b *Allocator) Chose(a netip.Addr) { b.chosen.add(a) }
+func (al *Allocator) Chose(a netip.Addr) { al.chosen.add(a) }
 
-// Free marks an address as free, as if it had never been taken. See [Book.Return].
-func (b *Allocator) Free(a netip.Addr) {
-	b.Unassign(a)
-	b.taken.remove(a)
-	b.chosen.remove(a)
-	b.doubtful.remove(a)
-	if !b.heldBack.has(a) {
-		b.unavailable.remove(a)
+// Free marks an address as free, as if it had never been taken. See [Allocator.Return].
+func (al *Allocator) Free(a netip.Addr) {
+	al.Unassign(a)
+	al.taken.remove(a)
+	al.chosen.remove(a)
+	al.doubtful.remove(a)
+	if !al.heldBack.has(a) {
+		al.unavailable.remove(a)
 	}
 }
 
 // Doubt marks all taken addresses as in doubt, which allows each to be granted once more.
-func (b *Allocator) Doubt() { b.doubtful = b.taken.clone() }
+func (al *Allocator) Doubt() { al.doubtful = al.taken.clone() }
 
 // DoubtSome is like Doubt, but only for the container addresses for which match returns true.
-func (b *Allocator) DoubtSome(match func(netip.Addr) bool) {
-	for a := range b.assigned.All {
+func (al *Allocator) DoubtSome(match func(netip.Addr) bool) {
+	for a := range al.assigned.All {
 		if match(a) {
-			b.doubtful.add(a)
+			al.doubtful.add(a)
 		}
 	}
 }
 
-// InDoubt reports whether an address may be granted once more; see [Book.Doubt].
-func (b *Allocator) InDoubt(a netip.Addr) bool { return b.doubtful.has(a) }
+// InDoubt reports whether an address may be granted once more; see [Allocator.Doubt].
+func (al *Allocator) InDoubt(a netip.Addr) bool { return al.doubtful.has(a) }
 
-// Confirm ends the doubt about an address, and reports whether it was in doubt; see [Book.Doubt].
-func (b *Allocator) Confirm(a netip.Addr) bool { return b.doubtful.remove(a) }
+// Confirm ends the doubt about an address, and reports whether it was in doubt; see [Allocator.Doubt].
+func (al *Allocator) Confirm(a netip.Addr) bool { return al.doubtful.remove(a) }
 
 // NextDoubtful confirms and returns the first address in doubt that may be chosen.
-func (b *Allocator) NextDoubtful(s Search) (netip.Addr, bool) {
-	if b.doubtful.len() == 0 {
+func (al *Allocator) NextDoubtful(s Search) (netip.Addr, bool) {
+	if al.doubtful.len() == 0 {
 		return netip.Addr{}, false
 	}
 	for a := s.First; a.IsValid() && !s.Last.Less(a); a = a.Next() {
-		if !s.Skip(a) && b.doubtful.remove(a) {
+		if !s.Skip(a) && al.doubtful.remove(a) {
 			return a, true
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"go4.org/netipx"
 )
 
-// Agree returns the map with a new pool configuration (Terms), at the next revision.
+// Agree returns the map with a new pool configuration, at the next revision.
 func (m Map) Agree(options map[string]string, gateway netip.Addr) Map {
 	m.Config = PoolConfig{m.Config.Revision + 1, options, gateway}
 	return m

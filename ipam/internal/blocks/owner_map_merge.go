@@ -35,9 +35,9 @@ type PoolConfig struct {
 	Gateway  netip.Addr        `json:",omitzero"`
 }
 
-// newer reports whether t replaces o. If two hosts set a gateway at once, the lower address wins.
-func (t PoolConfig) newer(o PoolConfig) bool {
-	return t.Revision > o.Revision || t.Revision == o.Revision && t.Gateway.IsValid() && (!o.Gateway.IsValid() || t.Gateway.Less(o.Gateway))
+// newer reports whether c replaces o. If two hosts set a gateway at once, the lower address wins.
+func (c PoolConfig) newer(o PoolConfig) bool {
+	return c.Revision > o.Revision || c.Revision == o.Revision && c.Gateway.IsValid() && (!o.Gateway.IsValid() || c.Gateway.Less(o.Gateway))
 }
 
 // Block is a run of addresses with one owner.

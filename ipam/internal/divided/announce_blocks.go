@@ -20,7 +20,7 @@ const (
 
 // Run announces the block maps to other hosts, and hands them the blocks of networks that this host has left, until ctx
 // ends.
-func (s *Manager) Run(ctx context.Context) error {
+func (m *Manager) Run(ctx context.Context) error {
 	tick := time.NewTicker(spreadEvery)
 	defer tick.Stop()
 	compareTick := time.NewTicker(spreadPause)
@@ -28,7 +28,7 @@ func (s *Manager) Run(ctx context.Context) error {
 	for {
 		due, only := false, false
 		select {
-		case <-s.spread:
+		case <-m.spread:
 		case <-tick.C:
 			due = true
 		case <-compareTick.C:
@@ -36,7 +36,7 @@ func (s *Manager) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		for _, l := range s.allLedgers() {
+		for _, l := range m.allLedgers() {
 			err := l.compareWithNew(ctx)
 			if !only {
 				err = cmp.Or(err, l.maintain(ctx, due))

@@ -2,7 +2,7 @@
 //
 // # Nouns
 //
-//   - Host: this host, which sends requests to other hosts through [Peers] and serves theirs.
+//   - Manager: sends requests to other hosts through [Peers] and serves theirs.
 //   - Ledger: what this host knows of the blocks of one pool, see package blocks. It has a record, and
 //     outlives the pool: a host that has left the network still gives its blocks to others.
 //
@@ -25,5 +25,5 @@
 // The package assigns no addresses: package ipam does, as in a pool of this host alone. docs/design/addresses.md gives
 // the reasons.
 //
-// Entry points: [New], [Host.Load], [Host.Run], [Host.Answer], [Ledger.Join], [Ledger.Get], [Ledger.More].
+// Entry points: [New], [Manager.Load], [Manager.Run], [Manager.Answer], [Ledger.Join], [Ledger.Get], [Ledger.More].
 package divided

@@ -83,8 +83,8 @@ func (l *Ledger) topUp(ctx context.Context, reachable map[string]string) error {
 func (l *Ledger) ipRange() netip.Prefix {
 	unlock := l.lock()
 	defer unlock()
-	if l.pool == nil || len(l.pool.terms.Ranges()) == 0 {
+	if l.pool == nil || len(l.pool.config.Ranges()) == 0 {
 		return netip.Prefix{}
 	}
-	return l.pool.terms.Ranges()[0]
+	return l.pool.config.Ranges()[0]
 }

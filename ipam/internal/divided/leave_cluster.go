@@ -11,17 +11,17 @@ import (
 )
 
 // allLedgers returns the ledgers of all pools.
-func (s *Manager) allLedgers() []*Ledger {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.ledgers))
+func (m *Manager) allLedgers() []*Ledger {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Values(m.ledgers))
 }
 
 // unusedLedgers returns the ledgers of all pools, or an error if a network still has one of the pools.
-func (s *Manager) unusedLedgers() ([]*Ledger, error) {
-	all := s.allLedgers()
+func (m *Manager) unusedLedgers() ([]*Ledger, error) {
+	all := m.allLedgers()
 	for _, l := range all {
-		if s.Has(l.key) {
+		if m.Has(l.key) {
 			return nil, fmt.Errorf("subnet %s of space %s is shared between hosts; remove its network on this host first, with docker network rm",
 				l.key.Prefix, l.key.SpaceTitle())
 		}
@@ -30,8 +30,8 @@ func (s *Manager) unusedLedgers() ([]*Ledger, error) {
 }
 
 // HandOverAll gives all blocks of this host to other hosts, and returns once these have recorded it.
-func (s *Manager) HandOverAll(ctx context.Context) error {
-	all, err := s.unusedLedgers()
+func (m *Manager) HandOverAll(ctx context.Context) error {
+	all, err := m.unusedLedgers()
 	if err != nil {
 		return err
 	}
@@ -87,8 +87,8 @@ func (l *Ledger) handOverForGood(ctx context.Context) error {
 }
 
 // ForgetAll empties all ledgers of a host that has left its cluster. In the next cluster, their names mean other spaces.
-func (s *Manager) ForgetAll(ctx context.Context) error {
-	all, err := s.unusedLedgers()
+func (m *Manager) ForgetAll(ctx context.Context) error {
+	all, err := m.unusedLedgers()
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func (noPeers) Ask(context.Context, string, []byte) ([]byte, error) {
 	return nil, errors.New("there are no other hosts")
 }
 
-// Config holds the dependencies of a Host.
+// Config holds the dependencies of a Manager.
 type Config struct {
 	ID, Name string        // this host's ID and host name
 	Peers    Peers         // the connection to the other hosts; nil if this host has no peers
@@ -64,9 +64,9 @@ type Config struct {
 // Manager is this host's side of all divided address spaces. It is safe for concurrent use.
 type Manager struct {
 	Config
-	// MinHosts makes shares as small as in a cluster of that size. It must not change once the Host is in use.
+	// MinHosts makes shares as small as in a cluster of that size. It must not change once the Manager is in use.
 	MinHosts int
-	// Hello is how long hosts that have just started wait for each other. It must not change once the Host is in use.
+	// Hello is how long hosts that have just started wait for each other. It must not change once the Manager is in use.
 	Hello   time.Duration
 	spread  chan struct{} // spread signals that a ledger has to be announced; it has capacity 1
 	started time.Time     // the time at which Load read the ledgers
@@ -88,14 +88,14 @@ func New(c Config) *Manager {
 }
 
 // Ledger returns the ledger of a pool, which is empty if there was none.
-func (s *Manager) Ledger(k space.Pool) *Ledger {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	l := s.ledgers[k]
+func (m *Manager) Ledger(k space.Pool) *Ledger {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	l := m.ledgers[k]
 	if l == nil {
-		l = &Ledger{in: s, key: k, host: s.ID, unreachable: map[string]bool{}, disagree: map[string]string{}, savedBy: map[string][]netip.Addr{},
+		l = &Ledger{in: m, key: k, host: m.ID, unreachable: map[string]bool{}, disagree: map[string]string{}, savedBy: map[string][]netip.Addr{},
 			writing: make(chan struct{}, 1), asking: make(chan struct{}, 1), comparing: make(chan struct{}, 1), merged: map[string]bool{}}
-		s.ledgers[k] = l
+		m.ledgers[k] = l
 	}
 	return l
 }
@@ -112,9 +112,9 @@ func Check(r store.Record) error {
 
 // Load reads the records of all ledgers. An invalid record counts as lost: the next request for an address queries the
 // other hosts.
-func (s *Manager) Load(ctx context.Context) error {
-	s.started = time.Now()
-	list, err := s.Store.List(ctx, ledgerKeys)
+func (m *Manager) Load(ctx context.Context) error {
+	m.started = time.Now()
+	list, err := m.Store.List(ctx, ledgerKeys)
 	if err != nil {
 		return err
 	}
@@ -131,24 +131,24 @@ func (s *Manager) Load(ctx context.Context) error {
 			err = fmt.Errorf("record %s: does not belong to a divided pool", r.Key)
 		}
 		if err != nil {
-			s.Log.WithError(err).Warn("the blocks of an address space cannot be read; the next request for one of its addresses asks the other hosts")
+			m.Log.WithError(err).Warn("the blocks of an address space cannot be read; the next request for one of its addresses asks the other hosts")
 			continue
 		}
-		l := s.Ledger(id.Pool)
+		l := m.Ledger(id.Pool)
 		l.mu.Lock()
 		l.now, l.saved, l.sum = h, h, sum(r.Value)
 		l.settleLocked()
 		l.mu.Unlock()
 	}
-	if s.Boot == nil {
+	if m.Boot == nil {
 		return nil
 	}
-	if list, err = s.Boot.List(ctx, ledgerKeys); err != nil {
+	if list, err = m.Boot.List(ctx, ledgerKeys); err != nil {
 		return err
 	}
 	for _, r := range list {
 		if id, err := space.Parse(strings.TrimPrefix(r.Key, ledgerKeys)); err == nil {
-			l := s.Ledger(id.Pool)
+			l := m.Ledger(id.Pool)
 			l.mu.Lock()
 			l.confirmed = l.sum == string(r.Value)
 			l.mu.Unlock()

@@ -54,18 +54,18 @@ type response struct {
 }
 
 // Answer handles a request of another host and returns the response, or nil for an invalid request.
-func (s *Manager) Answer(ctx context.Context, from string, body []byte) []byte {
+func (m *Manager) Answer(ctx context.Context, from string, body []byte) []byte {
 	var q request
 	if len(body) > maxMessage || json.Unmarshal(body, &q) != nil {
 		return nil
 	}
 	id, err := space.Parse(q.Pool)
-	if err != nil || !id.Divided() || id.Sub.IsValid() || from == s.ID {
+	if err != nil || !id.Divided() || id.Sub.IsValid() || from == m.ID {
 		return nil
 	}
-	a := s.respond(ctx, from, id.Pool, q)
+	a := m.respond(ctx, from, id.Pool, q)
 	if a.Map == nil {
-		_, a.Missing, _ = s.Peers.Hosts() // this host's own requests report the error
+		_, a.Missing, _ = m.Peers.Hosts() // this host's own requests report the error
 	}
 	b, err := json.Marshal(a)
 	if err != nil {
@@ -74,18 +74,18 @@ func (s *Manager) Answer(ctx context.Context, from string, body []byte) []byte {
 	return b
 }
 
-func (s *Manager) respond(ctx context.Context, from string, k space.Pool, q request) (a response) {
-	if o, ok := s.Overlap(k); ok {
+func (m *Manager) respond(ctx context.Context, from string, k space.Pool, q request) (a response) {
+	if o, ok := m.Overlap(k); ok {
 		a.Refused = fmt.Sprintf("has subnet %s in this space, which overlaps; set the same --subnet on every host, or choose another space", o)
 		return a
 	}
-	s.mu.Lock()
-	l := s.ledgers[k]
-	s.mu.Unlock()
+	m.mu.Lock()
+	l := m.ledgers[k]
+	m.mu.Unlock()
 	if l == nil {
 		return a
 	}
-	a.Uses = s.Has(k)
+	a.Uses = m.Has(k)
 	a.Avoid = l.savedHere()
 	l.noteSavedBindings(from, q.Avoid)
 	if known, waits := l.knows(from); !known {
@@ -121,7 +121,7 @@ func (s *Manager) respond(ctx context.Context, from string, k space.Pool, q requ
 		a.Refused = otherSpace
 	case errors.As(err, &why):
 		a.Refused = string(why)
-		if q.Want.IsValid() && s.Auxiliary(k, q.Want) {
+		if q.Want.IsValid() && m.Auxiliary(k, q.Want) {
 			a.Refused = refusedAuxiliary
 		}
 	case err != nil:

@@ -73,9 +73,9 @@ type Ledger struct {
 	key  space.Pool
 	host string // this host's ID
 
-	// withoutPool has the hosts that were reachable when none of them knew the pool. Only [Host.Run] uses it.
+	// withoutPool has the hosts that were reachable when none of them knew the pool. Only [Manager.Run] uses it.
 	withoutPool map[string]string
-	toppedUp    bool // a host has responded to [Ledger.topUp]; only [Host.Run] uses it
+	toppedUp    bool // a host has responded to [Ledger.topUp]; only [Manager.Run] uses it
 
 	writing chan struct{} // a lock that is held from a change to the end of its write
 
@@ -126,14 +126,14 @@ type Pool interface {
 type served struct {
 	Pool
 	*allocator.Allocator
-	terms *poolconfig.Config
+	config *poolconfig.Config
 }
 
-// Serve connects the ledger to the pool p, with its allocator b and its configuration t.
-func (l *Ledger) Serve(p Pool, b *allocator.Allocator, t *poolconfig.Config) {
+// Serve connects the ledger to the pool p, with its allocator al and its configuration t.
+func (l *Ledger) Serve(p Pool, al *allocator.Allocator, t *poolconfig.Config) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.pool = &served{p, b, t}
+	l.pool = &served{p, al, t}
 }
 
 // Left reports whether this host has released the pool.

@@ -23,19 +23,19 @@ const (
 // limiter limits the rate and concurrency of the requests to one host.
 type limiter struct {
 	all, transfers chan struct{} // each channel holds one token per request in flight
-	next           time.Time     // the earliest time of the next request; the mutex of [Host] guards it
+	next           time.Time     // the earliest time of the next request; the mutex of [Manager] guards it
 }
 
 // ask sends a request to another host as soon as the rate limit allows. forTransfer means that the request is for
 // addresses.
-func (s *Manager) ask(ctx context.Context, host string, request []byte, forTransfer bool) (response []byte, err error) {
-	s.mu.Lock()
-	t := s.limiters[host]
+func (m *Manager) ask(ctx context.Context, host string, request []byte, forTransfer bool) (response []byte, err error) {
+	m.mu.Lock()
+	t := m.limiters[host]
 	if t == nil {
 		t = &limiter{all: make(chan struct{}, maxInFlight), transfers: make(chan struct{}, maxTransferRequests)}
-		s.limiters[host] = t
+		m.limiters[host] = t
 	}
-	s.mu.Unlock()
+	m.mu.Unlock()
 	if forTransfer {
 		if err := hold(ctx, t.transfers); err != nil {
 			return nil, err
@@ -46,15 +46,15 @@ func (s *Manager) ask(ctx context.Context, host string, request []byte, forTrans
 		return nil, err
 	}
 	defer func() { <-t.all }()
-	s.mu.Lock()
+	m.mu.Lock()
 	if first := time.Now().Add(-maxBurst * askEvery); t.next.Before(first) {
 		t.next = first
 	}
 	wait := time.Until(t.next)
 	t.next = t.next.Add(askEvery)
-	s.mu.Unlock()
+	m.mu.Unlock()
 	if !supervise.Sleep(ctx, wait) {
 		return nil, ctx.Err()
 	}
-	return s.Peers.Ask(ctx, host, request)
+	return m.Peers.Ask(ctx, host, request)
 }

@@ -31,24 +31,24 @@ type Takeover struct {
 }
 
 // TakeOver takes over the blocks of hosts that will never return, and says which ones.
-func (s *Manager) TakeOver(ctx context.Context, o Takeover) (string, error) {
-	s.mu.Lock()
-	all := maps.Clone(s.ledgers)
-	s.mu.Unlock()
-	_, missing, err := s.Peers.Hosts()
+func (m *Manager) TakeOver(ctx context.Context, o Takeover) (string, error) {
+	m.mu.Lock()
+	all := maps.Clone(m.ledgers)
+	m.mu.Unlock()
+	_, missing, err := m.Peers.Hosts()
 	if err != nil {
 		return "", err
 	}
 	known, others := map[string]bool{}, map[string]bool{}
 	maps.DeleteFunc(all, func(k space.Pool, l *Ledger) bool {
-		m, concerned := l.state().Map, false
+		owners, concerned := l.state().Map, false
 		for _, name := range o.Hosts {
-			if o.Of(k) && len(l.named(m, name, l.isConfirmed())) > 0 {
+			if o.Of(k) && len(l.named(owners, name, l.isConfirmed())) > 0 {
 				known[name], concerned = true, true
 			}
 		}
-		for id := range m.Names {
-			others[m.Name(id)] = id != l.host
+		for id := range owners.Names {
+			others[owners.Name(id)] = id != l.host
 		}
 		return !concerned
 	})

@@ -305,7 +305,7 @@ func (l *Ledger) spareLocked(h *ledgerRecord, to string, q request, share uint64
 		case l.pool == nil || h.Left:
 		case l.pool.Taken(a):
 			return r, refusal("uses it")
-		case l.pool.terms.Added[l.pool.ReservedFor(a)].Addr == a:
+		case l.pool.config.Added[l.pool.ReservedFor(a)].Addr == a:
 			return r, refusal("has reserved it for " + l.pool.ReservedFor(a))
 		}
 		r = netipx.IPRangeFrom(a, a)

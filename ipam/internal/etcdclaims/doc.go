@@ -9,9 +9,9 @@
 // recognizes an unexpected claim in its own name. Releases that failed are recorded on the host's
 // own disk and retried, also after a restart.
 //
-// Events about the claims of other hosts arrive late. A [Book] caches the claims of a pool, and tells the pool what to
+// Events about the claims of other hosts arrive late. A [Cache] caches the claims of a pool, and tells the pool what to
 // do about an event. The pool's lock guards the cache.
 //
-// Entry points: [NewHost], [Host.Join], [Host.Take], [Host.Release], [Host.Leave], [Host.Book],
+// Entry points: [NewClient], [Client.Join], [Client.Take], [Client.Release], [Client.Leave], [Client.NewCache],
 // [Read].
 package etcdclaims

@@ -24,12 +24,12 @@ type PoolConfig struct {
 
 // Join adds a reference of this host to a pool. accept adopts the settings that the hosts agreed
 // on, or rejects them.
-func (s *Client) Join(ctx context.Context, k space.Pool, want PoolConfig, accept func(*TablePool) error) error {
-	if err := s.Forget(ctx, owedKey(k)); err != nil {
+func (cl *Client) Join(ctx context.Context, k space.Pool, want PoolConfig, accept func(*TablePool) error) error {
+	if err := cl.Forget(ctx, owedKey(k)); err != nil {
 		return err
 	}
-	m := Member{Name: s.Name, SubPool: want.SubPool, Range: want.Range, Nonce: rand.Text()}
-	return s.change(ctx, k, func(t *Table) (bool, error) {
+	m := Member{Name: cl.Name, SubPool: want.SubPool, Range: want.Range, Nonce: rand.Text()}
+	return cl.change(ctx, k, func(t *Table) (bool, error) {
 		for prefix, o := range t.Pools {
 			if prefix != k.Prefix && prefix.Overlaps(k.Prefix) {
 				return false, fmt.Errorf("subnet %s overlaps %s, which host %s has in space %s; set the same subnet on every host, or choose another space",
@@ -37,12 +37,12 @@ func (s *Client) Join(ctx context.Context, k space.Pool, want PoolConfig, accept
 			}
 		}
 		tp := t.at(k.Prefix)
-		have, ok := tp.Hosts[s.ID]
+		have, ok := tp.Hosts[cl.ID]
 		changed, err := tp.agree(k, want, ok)
 		if err == nil {
 			err = accept(tp)
 		}
-		tp.Hosts[s.ID] = m
+		tp.Hosts[cl.ID] = m
 		return changed || !ok || have.Name != m.Name || have.SubPool != m.SubPool || have.Range != m.Range, err
 	})
 }
@@ -51,37 +51,37 @@ func (s *Client) Join(ctx context.Context, k space.Pool, want PoolConfig, accept
 // is left of the pool.
 //
 // It first records this on disk, so that a host that dies midway finishes after its restart.
-func (s *Client) Leave(ctx context.Context, k space.Pool) error {
-	if err := s.owe(ctx, owedKey(k), nil); err != nil {
+func (cl *Client) Leave(ctx context.Context, k space.Pool) error {
+	if err := cl.owe(ctx, owedKey(k), nil); err != nil {
 		return err
 	}
-	if err := s.leave(ctx, k); err != nil {
+	if err := cl.leave(ctx, k); err != nil {
 		return err
 	}
-	for _, key := range s.Owed() { // the claims are gone, so their pending releases need no retry
+	for _, key := range cl.Owed() { // the claims are gone, so their pending releases need no retry
 		if !strings.HasPrefix(key, claimKeys(k)) {
 			continue
 		}
-		if err := s.Forget(ctx, key); err != nil {
+		if err := cl.Forget(ctx, key); err != nil {
 			return err
 		}
 	}
-	return s.Forget(ctx, owedKey(k))
+	return cl.Forget(ctx, owedKey(k))
 }
 
-func (s *Client) leave(ctx context.Context, k space.Pool) error {
+func (cl *Client) leave(ctx context.Context, k space.Pool) error {
 	for {
 		// List before changing the table: a host that joins after the change cannot have
 		// written any of these revisions.
-		list, err := s.store.List(ctx, claimKeys(k))
+		list, err := cl.store.List(ctx, claimKeys(k))
 		if err != nil {
 			return err
 		}
 		last := false
-		err = s.change(ctx, k, func(t *Table) (bool, error) {
+		err = cl.change(ctx, k, func(t *Table) (bool, error) {
 			p := t.at(k.Prefix)
-			_, had := p.Hosts[s.ID]
-			delete(p.Hosts, s.ID)
+			_, had := p.Hosts[cl.ID]
+			delete(p.Hosts, cl.ID)
 			last = len(p.Hosts) == 0
 			return had, nil
 		})
@@ -90,10 +90,10 @@ func (s *Client) leave(ctx context.Context, k space.Pool) error {
 		}
 		n := 0
 		for _, r := range list {
-			if c := Decode(r); !last && (c.Host != s.ID || c.Kind == allocator.Gateway) {
+			if c := Decode(r); !last && (c.Host != cl.ID || c.Kind == allocator.Gateway) {
 				continue
 			}
-			if err := s.store.Remove(ctx, r); err != nil && !errors.Is(err, store.ErrConflict) {
+			if err := cl.store.Remove(ctx, r); err != nil && !errors.Is(err, store.ErrConflict) {
 				return err
 			}
 			n++

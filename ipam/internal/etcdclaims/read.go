@@ -41,16 +41,16 @@ func Read(list []store.Record) View {
 }
 
 // All reads all spaces.
-func (s *Client) All(ctx context.Context) (View, error) { return s.read(ctx, Keys) }
+func (cl *Client) All(ctx context.Context) (View, error) { return cl.read(ctx, Keys) }
 
 // Held reads the claims of a pool.
-func (s *Client) Held(ctx context.Context, k space.Pool) (map[netip.Addr]Held, error) {
-	v, err := s.read(ctx, claimKeys(k))
+func (cl *Client) Held(ctx context.Context, k space.Pool) (map[netip.Addr]Held, error) {
+	v, err := cl.read(ctx, claimKeys(k))
 	return v.Held[k], err
 }
 
-func (s *Client) read(ctx context.Context, prefix string) (View, error) {
-	list, err := s.store.List(ctx, prefix)
+func (cl *Client) read(ctx context.Context, prefix string) (View, error) {
+	list, err := cl.store.List(ctx, prefix)
 	if err != nil {
 		return View{}, err
 	}
@@ -58,8 +58,8 @@ func (s *Client) read(ctx context.Context, prefix string) (View, error) {
 }
 
 // Get reads the claim to an address.
-func (s *Client) Get(ctx context.Context, k space.Pool, a netip.Addr) (Held, error) {
-	r, err := s.store.Get(ctx, claimKey(k, a))
+func (cl *Client) Get(ctx context.Context, k space.Pool, a netip.Addr) (Held, error) {
+	r, err := cl.store.Get(ctx, claimKey(k, a))
 	if err != nil {
 		return Held{}, err
 	}
@@ -67,8 +67,8 @@ func (s *Client) Get(ctx context.Context, k space.Pool, a netip.Addr) (Held, err
 }
 
 // Agreed reads what the hosts have agreed on for a pool.
-func (s *Client) Agreed(ctx context.Context, k space.Pool) (*TablePool, error) {
-	t, _, err := s.readTable(ctx, k)
+func (cl *Client) Agreed(ctx context.Context, k space.Pool) (*TablePool, error) {
+	t, _, err := cl.readTable(ctx, k)
 	if err != nil {
 		return nil, err
 	}

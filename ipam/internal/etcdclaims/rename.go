@@ -9,9 +9,9 @@ import (
 )
 
 // Rename gives the claim of a binding another container name, and returns the claim as it is then.
-func (s *Client) Rename(ctx context.Context, k space.Pool, b allocator.Binding, to string) (Held, error) {
+func (cl *Client) Rename(ctx context.Context, k space.Pool, b allocator.Binding, to string) (Held, error) {
 	key := claimKey(k, b.Address)
-	r, err := s.store.Get(ctx, key)
+	r, err := cl.store.Get(ctx, key)
 	if err != nil {
 		return Held{}, err
 	}
@@ -20,9 +20,9 @@ func (s *Client) Rename(ctx context.Context, k space.Pool, b allocator.Binding, 
 		return Held{}, store.ErrConflict
 	}
 	c.Owner = to
-	if err := s.rewrite(ctx, r, c.Claim); err != nil {
+	if err := cl.rewrite(ctx, r, c.Claim); err != nil {
 		return Held{}, err
 	}
-	r, err = s.store.Get(ctx, key)
+	r, err = cl.store.Get(ctx, key)
 	return Decode(r), err
 }

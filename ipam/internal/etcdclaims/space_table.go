@@ -82,8 +82,8 @@ func (t *TablePool) names() string {
 
 // Reserve changes the reservations of a pool for all hosts, and returns the pool's new entry in the table. f may be
 // called more than once.
-func (s *Client) Reserve(ctx context.Context, k space.Pool, f func(was map[string]string) (map[string]string, error)) (agreed TablePool, err error) {
-	err = s.change(ctx, k, func(t *Table) (bool, error) {
+func (cl *Client) Reserve(ctx context.Context, k space.Pool, f func(was map[string]string) (map[string]string, error)) (agreed TablePool, err error) {
+	err = cl.change(ctx, k, func(t *Table) (bool, error) {
 		p := t.at(k.Prefix)
 		if len(p.Hosts) == 0 {
 			return false, ErrPoolGone
@@ -98,17 +98,17 @@ func (s *Client) Reserve(ctx context.Context, k space.Pool, f func(was map[strin
 
 // change updates the table of a space. It calls f again if another host was quicker, or if the
 // outcome of a write is unknown. f reports whether there is anything to write.
-func (s *Client) change(ctx context.Context, k space.Pool, f func(*Table) (bool, error)) error {
+func (cl *Client) change(ctx context.Context, k space.Pool, f func(*Table) (bool, error)) error {
 	unsure := false
 	for {
-		t, r, err := s.readTable(ctx, k)
+		t, r, err := cl.readTable(ctx, k)
 		if err == nil {
 			changed, ferr := f(&t)
 			if ferr != nil || !changed {
 				return ferr
 			}
-			if err = s.writeTable(ctx, t, r); errors.Is(err, store.ErrUncertain) {
-				s.doubts(t.at(k.Prefix).Hosts[s.ID].Nonce)
+			if err = cl.writeTable(ctx, t, r); errors.Is(err, store.ErrUncertain) {
+				cl.doubts(t.at(k.Prefix).Hosts[cl.ID].Nonce)
 			}
 		}
 		switch {
@@ -127,8 +127,8 @@ func (s *Client) change(ctx context.Context, k space.Pool, f func(*Table) (bool,
 }
 
 // readTable returns the table of a space and the record that it was read from.
-func (s *Client) readTable(ctx context.Context, k space.Pool) (Table, store.Record, error) {
-	r, err := s.store.Get(ctx, tableKey(k))
+func (cl *Client) readTable(ctx context.Context, k space.Pool) (Table, store.Record, error) {
+	r, err := cl.store.Get(ctx, tableKey(k))
 	if errors.Is(err, store.ErrNotFound) {
 		return Table{Version: store.RecordVersion, Pools: map[netip.Prefix]*TablePool{}}, store.Record{Key: tableKey(k)}, nil
 	}
@@ -140,18 +140,18 @@ func (s *Client) readTable(ctx context.Context, k space.Pool) (Table, store.Reco
 }
 
 // writeTable replaces the table of a space, unless its record r has changed since it was read.
-func (s *Client) writeTable(ctx context.Context, t Table, r store.Record) error {
+func (cl *Client) writeTable(ctx context.Context, t Table, r store.Record) error {
 	for prefix, p := range t.Pools {
 		if len(p.Hosts) == 0 {
 			delete(t.Pools, prefix)
 		}
 	}
 	if len(t.Pools) == 0 {
-		return s.store.Remove(ctx, r)
+		return cl.store.Remove(ctx, r)
 	}
 	var err error
 	if r.Value, err = amend(r.Value, t); err == nil {
-		_, err = s.store.Put(ctx, r)
+		_, err = cl.store.Put(ctx, r)
 	}
 	return err
 }

@@ -30,22 +30,22 @@ type Grant struct {
 }
 
 // Take claims an address. A gateway is claimed for all hosts.
-func (s *Client) Take(ctx context.Context, k space.Pool, a netip.Addr, g Grant) (uint64, error) {
+func (cl *Client) Take(ctx context.Context, k space.Pool, a netip.Addr, g Grant) (uint64, error) {
 	key := claimKey(k, a)
-	takeOver := s.Owes(key)
-	if err := s.Forget(ctx, key); err != nil {
+	takeOver := cl.Owes(key)
+	if err := cl.Forget(ctx, key); err != nil {
 		return 0, err
 	}
-	rev, err := s.claim(ctx, key, g.As, g.Name, g.BindingRevision, takeOver)
+	rev, err := cl.claim(ctx, key, g.As, g.Name, g.BindingRevision, takeOver)
 	if err != nil || g.As != allocator.Gateway {
 		return rev, err
 	}
-	err = s.change(ctx, k, func(t *Table) (bool, error) {
+	err = cl.change(ctx, k, func(t *Table) (bool, error) {
 		switch p := t.at(k.Prefix); {
 		case len(p.Hosts) == 0:
 			return false, ErrPoolGone
 		case !p.Gateway.IsValid():
-			p.Gateway, p.By = a, s.Name
+			p.Gateway, p.By = a, cl.Name
 			return true, nil
 		case p.Gateway != a:
 			return false, ErrOtherGateway
@@ -53,7 +53,7 @@ func (s *Client) Take(ctx context.Context, k space.Pool, a netip.Addr, g Grant) 
 		return false, nil
 	})
 	if errors.Is(err, ErrOtherGateway) {
-		if rerr := s.store.Remove(ctx, store.Record{Key: key, Rev: rev}); rerr != nil && !errors.Is(rerr, store.ErrConflict) {
+		if rerr := cl.store.Remove(ctx, store.Record{Key: key, Rev: rev}); rerr != nil && !errors.Is(rerr, store.ErrConflict) {
 			return 0, rerr
 		}
 	}
@@ -62,17 +62,17 @@ func (s *Client) Take(ctx context.Context, k space.Pool, a netip.Addr, g Grant) 
 
 // claim writes the claim to an address. If the outcome is unknown, it repeats the write until this
 // claim or another one is there.
-func (s *Client) claim(ctx context.Context, key string, as allocator.Kind, owner string, bindingRev uint64, takeOver bool) (uint64, error) {
-	c := Claim{Version: store.RecordVersion, Kind: as, Host: s.ID, Name: s.Name, Owner: owner, Nonce: rand.Text(), Created: clock.Now().UTC()}
+func (cl *Client) claim(ctx context.Context, key string, as allocator.Kind, owner string, bindingRev uint64, takeOver bool) (uint64, error) {
+	c := Claim{Version: store.RecordVersion, Kind: as, Host: cl.ID, Name: cl.Name, Owner: owner, Nonce: rand.Text(), Created: clock.Now().UTC()}
 	v, err := json.Marshal(c)
 	if err != nil {
 		return 0, err
 	}
 	unsure, replace := false, bindingRev
 	for {
-		r, err := s.store.Put(ctx, store.Record{Key: key, Value: v, Rev: replace})
+		r, err := cl.store.Put(ctx, store.Record{Key: key, Value: v, Rev: replace})
 		if err == nil {
-			s.succeeded(c.Nonce, r.Rev)
+			cl.succeeded(c.Nonce, r.Rev)
 			return r.Rev, nil
 		}
 		if errors.Is(err, store.ErrExists) && as == allocator.Auto && !unsure && !takeOver {
@@ -81,13 +81,13 @@ func (s *Client) claim(ctx context.Context, key string, as allocator.Kind, owner
 		replace = 0
 		if errors.Is(err, store.ErrExists) || errors.Is(err, store.ErrConflict) || errors.Is(err, store.ErrNotFound) {
 			var have store.Record
-			if have, err = s.store.Get(ctx, key); err == nil {
+			if have, err = cl.store.Get(ctx, key); err == nil {
 				h := Decode(have)
 				switch {
-				case h.Nonce == c.Nonce, s.mayHave(h, takeOver) && h.Owner == owner:
-					s.succeeded(h.Nonce, h.Rev)
+				case h.Nonce == c.Nonce, cl.mayHave(h, takeOver) && h.Owner == owner:
+					cl.succeeded(h.Nonce, h.Rev)
 					return h.Rev, nil
-				case s.mayHave(h, takeOver), h.Kind == allocator.Bound && as != allocator.Auto:
+				case cl.mayHave(h, takeOver), h.Kind == allocator.Bound && as != allocator.Auto:
 					replace = h.Rev
 				case as == allocator.Gateway && h.Kind == allocator.Gateway:
 					// Another host may be claiming or releasing the same gateway. Rewrite the claim, because that host
@@ -103,7 +103,7 @@ func (s *Client) claim(ctx context.Context, key string, as allocator.Kind, owner
 		}
 		if errors.Is(err, store.ErrUncertain) {
 			unsure = true
-			s.doubts(c.Nonce)
+			cl.doubts(c.Nonce)
 			if supervise.Sleep(ctx, pauseTime) {
 				continue
 			}
@@ -116,36 +116,36 @@ func (s *Client) claim(ctx context.Context, key string, as allocator.Kind, owner
 }
 
 // mayHave reports whether this host wrote a claim without knowing it, or was about to delete it.
-func (s *Client) mayHave(h Held, takeOver bool) bool {
-	return h.Host == s.ID && (takeOver || s.Doubted(h.Nonce))
+func (cl *Client) mayHave(h Held, takeOver bool) bool {
+	return h.Host == cl.ID && (takeOver || cl.Doubted(h.Nonce))
 }
 
 // Release deletes a claim of this host, and only the revision that it has read, so that a late
 // deletion cannot hit a newer claim. A failure is recorded on disk for a retry. After a success,
 // that record is deleted at once, because the address may be assigned again.
-func (s *Client) Release(ctx context.Context, k space.Pool, a netip.Addr) error {
-	if err := s.unclaim(ctx, claimKey(k, a)); err != nil {
-		return s.owe(ctx, claimKey(k, a), err)
+func (cl *Client) Release(ctx context.Context, k space.Pool, a netip.Addr) error {
+	if err := cl.unclaim(ctx, claimKey(k, a)); err != nil {
+		return cl.owe(ctx, claimKey(k, a), err)
 	}
-	return s.Forget(ctx, claimKey(k, a))
+	return cl.Forget(ctx, claimKey(k, a))
 }
 
 // Keep writes the claim of a name whose container is gone, unless the address has a claim.
-func (s *Client) Keep(ctx context.Context, k space.Pool, b allocator.Binding) error {
+func (cl *Client) Keep(ctx context.Context, k space.Pool, b allocator.Binding) error {
 	c := Claim{Version: store.RecordVersion, Kind: allocator.Bound, Owner: b.Name, Created: clock.Now().UTC(), Released: b.Released}
 	v, err := json.Marshal(c)
 	if err != nil {
 		return err
 	}
-	if _, err = s.store.Put(ctx, store.Record{Key: claimKey(k, b.Address), Value: v}); errors.Is(err, store.ErrExists) {
+	if _, err = cl.store.Put(ctx, store.Record{Key: claimKey(k, b.Address), Value: v}); errors.Is(err, store.ErrExists) {
 		return nil
 	}
 	return err
 }
 
 // MarkAuxiliary marks this host's claim as an --aux-address, unless the claim has changed since a revision.
-func (s *Client) MarkAuxiliary(ctx context.Context, k space.Pool, a netip.Addr, rev uint64) error {
-	r, err := s.store.Get(ctx, claimKey(k, a))
+func (cl *Client) MarkAuxiliary(ctx context.Context, k space.Pool, a netip.Addr, rev uint64) error {
+	r, err := cl.store.Get(ctx, claimKey(k, a))
 	if err != nil {
 		return err
 	}
@@ -153,26 +153,26 @@ func (s *Client) MarkAuxiliary(ctx context.Context, k space.Pool, a netip.Addr, 
 	switch {
 	case c.Kind == allocator.Auxiliary:
 		return nil
-	case c.Rev != rev, c.Host != s.ID, c.Kind == allocator.Gateway:
+	case c.Rev != rev, c.Host != cl.ID, c.Kind == allocator.Gateway:
 		return store.ErrConflict
 	}
 	c.Kind = allocator.Auxiliary
-	return s.rewrite(ctx, r, c.Claim)
+	return cl.rewrite(ctx, r, c.Claim)
 }
 
 // Evict removes another host's claim to an address, unless the claim has changed since it was read. A name that keeps
 // the address continues to keep it.
-func (s *Client) Evict(ctx context.Context, k space.Pool, a netip.Addr, h Held) error {
-	err := s.endClaim(ctx, store.Record{Key: claimKey(k, a), Rev: h.Rev}, h.Claim)
+func (cl *Client) Evict(ctx context.Context, k space.Pool, a netip.Addr, h Held) error {
+	err := cl.endClaim(ctx, store.Record{Key: claimKey(k, a), Rev: h.Rev}, h.Claim)
 	if errors.Is(err, store.ErrConflict) {
 		return fmt.Errorf("address %s of pool %s: another host has just got it; check it again", a, k.Prefix)
 	}
 	return err
 }
 
-func (s *Client) unclaim(ctx context.Context, key string) error {
+func (cl *Client) unclaim(ctx context.Context, key string) error {
 	for {
-		r, err := s.store.Get(ctx, key)
+		r, err := cl.store.Get(ctx, key)
 		if errors.Is(err, store.ErrNotFound) {
 			return nil
 		}
@@ -180,10 +180,10 @@ func (s *Client) unclaim(ctx context.Context, key string) error {
 			return err
 		}
 		c := Decode(r)
-		if c.Host != s.ID || c.Kind == allocator.Gateway {
+		if c.Host != cl.ID || c.Kind == allocator.Gateway {
 			return nil
 		}
-		if err = s.endClaim(ctx, r, c.Claim); !errors.Is(err, store.ErrConflict) {
+		if err = cl.endClaim(ctx, r, c.Claim); !errors.Is(err, store.ErrConflict) {
 			return err
 		}
 	}
@@ -191,21 +191,21 @@ func (s *Client) unclaim(ctx context.Context, key string) error {
 
 // endClaim ends a claim, unless it has changed since it was read. If a name keeps the address, the claim stays without
 // a host.
-func (s *Client) endClaim(ctx context.Context, r store.Record, c Claim) error {
+func (cl *Client) endClaim(ctx context.Context, r store.Record, c Claim) error {
 	if c.Owner == "" {
-		return s.store.Remove(ctx, r)
+		return cl.store.Remove(ctx, r)
 	}
 	c.Kind, c.Host, c.Name, c.Nonce, c.Released = allocator.Bound, "", "", "", clock.Now().UTC()
-	return s.rewrite(ctx, r, c)
+	return cl.rewrite(ctx, r, c)
 }
 
 // rewrite replaces a claim. If the claim has changed since it was read, or is gone, it returns store.ErrConflict.
-func (s *Client) rewrite(ctx context.Context, r store.Record, c Claim) error {
+func (cl *Client) rewrite(ctx context.Context, r store.Record, c Claim) error {
 	var err error
 	if r.Value, err = amend(r.Value, c); err != nil {
 		return err
 	}
-	if _, err = s.store.Put(ctx, r); errors.Is(err, store.ErrNotFound) {
+	if _, err = cl.store.Put(ctx, r); errors.Is(err, store.ErrNotFound) {
 		return store.ErrConflict
 	}
 	return err
@@ -213,9 +213,9 @@ func (s *Client) rewrite(ctx context.Context, r store.Record, c Claim) error {
 
 // RemoveName removes a name from the claim to the address that it keeps. If no host holds the address,
 // it deletes the claim.
-func (s *Client) RemoveName(ctx context.Context, k space.Pool, b allocator.Binding) error {
+func (cl *Client) RemoveName(ctx context.Context, k space.Pool, b allocator.Binding) error {
 	for {
-		r, err := s.store.Get(ctx, claimKey(k, b.Address))
+		r, err := cl.store.Get(ctx, claimKey(k, b.Address))
 		if errors.Is(err, store.ErrNotFound) {
 			return nil
 		}
@@ -229,10 +229,10 @@ func (s *Client) RemoveName(ctx context.Context, k space.Pool, b allocator.Bindi
 		case !b.Released.IsZero() && (c.Kind != allocator.Bound || c.Released.After(b.Released)):
 			return nil // a container has used the address since the binding's release time
 		case c.Kind == allocator.Bound:
-			err = s.store.Remove(ctx, r)
+			err = cl.store.Remove(ctx, r)
 		default:
 			c.Owner = ""
-			err = s.rewrite(ctx, r, c.Claim)
+			err = cl.rewrite(ctx, r, c.Claim)
 		}
 		if !errors.Is(err, store.ErrConflict) {
 			return err

@@ -30,40 +30,40 @@ func uncertain(err error) error {
 	return fmt.Errorf("%w: %w", store.ErrUncertain, err)
 }
 
-func (s *Client) doubts(nonce string) {
+func (cl *Client) doubts(nonce string) {
 	if nonce == "" {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
 	now := time.Now()
-	maps.DeleteFunc(s.doubt, func(_ string, d doubt) bool { return now.Sub(d.at) > doubtTime })
-	s.doubt[nonce] = doubt{at: now}
+	maps.DeleteFunc(cl.doubt, func(_ string, d doubt) bool { return now.Sub(d.at) > doubtTime })
+	cl.doubt[nonce] = doubt{at: now}
 }
 
 // succeeded records the revision at which a write was applied, if its outcome was unknown before.
-func (s *Client) succeeded(nonce string, rev uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if d, ok := s.doubt[nonce]; ok {
+func (cl *Client) succeeded(nonce string, rev uint64) {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	if d, ok := cl.doubt[nonce]; ok {
 		d.rev = rev
-		s.doubt[nonce] = d
+		cl.doubt[nonce] = d
 	}
 }
 
 // Doubted reports whether a nonce belongs to a write whose outcome was unknown.
-func (s *Client) Doubted(nonce string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_, ok := s.doubt[nonce]
+func (cl *Client) Doubted(nonce string) bool {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	_, ok := cl.doubt[nonce]
 	return ok
 }
 
 // late reports whether a claim comes from a write that was applied without this host's knowledge. A late event about a
 // claim that the host already knows does not count.
-func (s *Client) late(h Held) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	known, ok := s.doubt[h.Nonce]
+func (cl *Client) late(h Held) bool {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	known, ok := cl.doubt[h.Nonce]
 	return ok && h.Rev > known.rev
 }

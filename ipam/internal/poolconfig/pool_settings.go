@@ -52,14 +52,14 @@ func (o part) meets(other part) bool {
 func (o part) bounds() netipx.IPRange { return space.ID{Sub: o.sub, Range: o.exact}.Bounds() }
 
 // partFor returns a new part for the range sub, or for the requested range if sub stands for that.
-func (t *Config) partFor(sub netip.Prefix) part {
-	if sub == t.requested.Sub {
-		return part{sub: sub, exact: t.requested.Range}
+func (c *Config) partFor(sub netip.Prefix) part {
+	if sub == c.requested.Sub {
+		return part{sub: sub, exact: c.requested.Range}
 	}
 	return part{sub: sub}
 }
 
-func (t *Config) idOf(o part) space.ID { return space.ID{Pool: t.Pool, Sub: o.sub, Range: o.exact} }
+func (c *Config) idOf(o part) space.ID { return space.ID{Pool: c.Pool, Sub: o.sub, Range: o.exact} }
 
 // has reports whether the network requested a gateway.
 func (o part) has(a netip.Addr) bool { return slices.Contains(o.gateways, a) }
@@ -74,8 +74,8 @@ func New(id space.ID, o options.Pool) Config {
 
 // Read returns the pool configuration in a record. It is unknown whether its networks exist.
 func Read(k space.Pool, r records.Pool) (Config, error) {
-	t := New(space.ID{Pool: k, Sub: r.SubPool}, options.Pool{})
-	t.parts = nil
+	config := New(space.ID{Pool: k, Sub: r.SubPool}, options.Pool{})
+	config.parts = nil
 	for _, sub := range append([]netip.Prefix{r.SubPool}, r.More...) {
 		next := part{sub: sub, adoptable: true, gateways: r.Gateways[sub]}
 		for _, exact := range r.Ranges {
@@ -83,33 +83,33 @@ func Read(k space.Pool, r records.Pool) (Config, error) {
 				next.exact = id.Range
 			}
 		}
-		if err := t.idOf(next).Validate(); err != nil {
-			return t, err
+		if err := config.idOf(next).Validate(); err != nil {
+			return config, err
 		}
-		if slices.ContainsFunc(t.parts, next.meets) {
-			return t, fmt.Errorf("ip-range %s overlaps another", sub)
+		if slices.ContainsFunc(config.parts, next.meets) {
+			return config, fmt.Errorf("ip-range %s overlaps another", sub)
 		}
 		// If the record does not say which network set the options, any network may have set them.
 		next.gave = len(r.Options) > 0 && len(r.Gave) == 0 || slices.Contains(r.Gave, sub)
-		t.parts = append(t.parts, next)
+		config.parts = append(config.parts, next)
 	}
-	return t, t.Set(r.Options, r.Reserved)
+	return config, config.Set(r.Options, r.Reserved)
 }
 
 // Record returns the record of the pool configuration.
-func (t *Config) Record() records.Pool {
-	rec := records.Pool{SubPool: t.parts[0].sub, Options: t.Options.Raw, Reserved: options.Texts(t.Added)}
-	for _, o := range t.parts[1:] {
+func (c *Config) Record() records.Pool {
+	rec := records.Pool{SubPool: c.parts[0].sub, Options: c.Options.Raw, Reserved: options.Texts(c.Added)}
+	for _, o := range c.parts[1:] {
 		rec.More = append(rec.More, o.sub)
 	}
-	for _, o := range t.parts {
+	for _, o := range c.parts {
 		if o.exact.IsValid() {
 			rec.Ranges = append(rec.Ranges, o.exact)
 		}
 	}
-	if len(t.parts) > 1 {
+	if len(c.parts) > 1 {
 		rec.Gateways = map[netip.Prefix][]netip.Addr{}
-		for _, o := range t.parts {
+		for _, o := range c.parts {
 			rec.Gateways[o.sub] = append([]netip.Addr{}, o.gateways...) // store an empty list, because nil would mean all gateways of the pool
 			if o.gave {
 				rec.Gave = append(rec.Gave, o.sub)
@@ -120,33 +120,33 @@ func (t *Config) Record() records.Pool {
 }
 
 // Set replaces the options and the added reservations by those of a record.
-func (t *Config) Set(o, reserved map[string]string) error {
-	parsed, err := options.Parse(o, t.Prefix)
+func (c *Config) Set(o, reserved map[string]string) error {
+	parsed, err := options.Parse(o, c.Prefix)
 	if err != nil {
 		return err
 	}
-	added, err := options.ParseReserved(reserved, t.Prefix)
+	added, err := options.ParseReserved(reserved, c.Prefix)
 	if err != nil {
 		return err
 	}
-	t.Options, t.Added = parsed, added
+	c.Options, c.Added = parsed, added
 	return nil
 }
 
 // Draft returns a copy of the pool configuration, to be changed and written.
-func (t *Config) Draft() Config { return t.with(t.parts) }
+func (c *Config) Draft() Config { return c.with(c.parts) }
 
 // DraftFor returns a Draft for a request with a pool ID. The draft's methods treat id.Sub as the ID's whole range, also
 // if that range is not a prefix.
-func (t *Config) DraftFor(id space.ID) *Config {
-	draft := t.Draft()
+func (c *Config) DraftFor(id space.ID) *Config {
+	draft := c.Draft()
 	draft.requested = id
 	return &draft
 }
 
-func (t *Config) with(parts []part) Config {
-	next := *t
-	next.Added, next.parts = maps.Clone(t.Added), slices.Clone(parts)
+func (c *Config) with(parts []part) Config {
+	next := *c
+	next.Added, next.parts = maps.Clone(c.Added), slices.Clone(parts)
 	for n, o := range next.parts {
 		next.parts[n].gateways = slices.Clone(o.gateways)
 	}
@@ -155,76 +155,76 @@ func (t *Config) with(parts []part) Config {
 
 // Adopt replaces the networks by those of a draft that was written. The network with the range fresh gets its state
 // from the draft; the other networks keep their current state.
-func (t *Config) Adopt(draft Config, fresh netip.Prefix) {
+func (c *Config) Adopt(draft Config, fresh netip.Prefix) {
 	for n, o := range draft.parts {
-		at := slices.IndexFunc(t.parts, func(have part) bool { return have.sub == o.sub && o.sub != fresh })
+		at := slices.IndexFunc(c.parts, func(have part) bool { return have.sub == o.sub && o.sub != fresh })
 		if at >= 0 {
-			draft.parts[n] = t.parts[at]
+			draft.parts[n] = c.parts[at]
 		}
 	}
-	t.parts = draft.parts
+	c.parts = draft.parts
 }
 
 // IDs returns the pool ID of each network.
-func (t *Config) IDs() (list []space.ID) {
-	for _, o := range t.parts {
-		list = append(list, t.idOf(o))
+func (c *Config) IDs() (list []space.ID) {
+	for _, o := range c.parts {
+		list = append(list, c.idOf(o))
 	}
 	return list
 }
 
 // Ranges returns the Sub of each network's pool ID. The zero range is the whole pool.
-func (t *Config) Ranges() (list []netip.Prefix) {
-	for _, o := range t.parts {
+func (c *Config) Ranges() (list []netip.Prefix) {
+	for _, o := range c.parts {
 		list = append(list, o.sub)
 	}
 	return list
 }
 
 // Use notes that the network with a range exists.
-func (t *Config) Use(sub netip.Prefix) {
-	for n, o := range t.parts {
-		if o.sub == sub || len(t.parts) == 1 {
-			t.parts[n].adoptable = false
+func (c *Config) Use(sub netip.Prefix) {
+	for n, o := range c.parts {
+		if o.sub == sub || len(c.parts) == 1 {
+			c.parts[n].adoptable = false
 		}
 	}
 }
 
 // Doubtful marks all networks of the pool as possibly nonexistent, so that a new network may replace them.
-func (t *Config) Doubtful() {
-	for n := range t.parts {
-		t.parts[n].adoptable = true
+func (c *Config) Doubtful() {
+	for n := range c.parts {
+		c.parts[n].adoptable = true
 	}
 }
 
 // Apart reports whether an address lies in the range of a network other than the one with the range sub.
-func (t *Config) Apart(sub netip.Prefix, a netip.Addr) bool {
-	return len(t.parts) > 1 && slices.ContainsFunc(t.parts, func(o part) bool { return o.sub != sub && o.bounds().Contains(a) })
+func (c *Config) Apart(sub netip.Prefix, a netip.Addr) bool {
+	return len(c.parts) > 1 && slices.ContainsFunc(c.parts, func(o part) bool { return o.sub != sub && o.bounds().Contains(a) })
 }
 
 // Lacks reports whether the pool could have a network with this range, but has none.
-func (t *Config) Lacks(sub netip.Prefix) bool {
-	return t.Local() && !slices.ContainsFunc(t.parts, t.partFor(sub).meets)
+func (c *Config) Lacks(sub netip.Prefix) bool {
+	return c.Local() && !slices.ContainsFunc(c.parts, c.partFor(sub).meets)
 }
 
 // Add adds a network whose record was lost.
-func (t *Config) Add(sub netip.Prefix) { t.parts = append(t.parts, t.partFor(sub)) }
+func (c *Config) Add(sub netip.Prefix) { c.parts = append(c.parts, c.partFor(sub)) }
 
 // Release notes that the network with a range is gone, and reports whether there was one.
-func (t *Config) Release(sub netip.Prefix) bool {
-	at := slices.IndexFunc(t.parts, func(o part) bool { return o.sub == sub })
+func (c *Config) Release(sub netip.Prefix) bool {
+	at := slices.IndexFunc(c.parts, func(o part) bool { return o.sub == sub })
 	if at >= 0 {
-		t.parts[at].releasing = true
+		c.parts[at].releasing = true
 	}
 	return at >= 0
 }
 
 // Leave returns the pool configuration without the networks that are gone, and the ranges of those networks. The
 // options are reset when the last network that set them is removed. If no network is left, last is true.
-func (t *Config) Leave() (next Config, removed []netip.Prefix, last bool) {
-	next = t.Draft()
+func (c *Config) Leave() (next Config, removed []netip.Prefix, last bool) {
+	next = c.Draft()
 	next.parts = slices.DeleteFunc(next.parts, func(o part) bool { return o.releasing })
-	for _, o := range t.parts {
+	for _, o := range c.parts {
 		if o.releasing {
 			removed = append(removed, o.sub)
 		}
@@ -236,27 +236,27 @@ func (t *Config) Leave() (next Config, removed []netip.Prefix, last bool) {
 }
 
 // Reservation returns the reservation of a name.
-func (t *Config) Reservation(name string) (options.Reservation, bool) {
-	r, ok := t.Added[name]
+func (c *Config) Reservation(name string) (options.Reservation, bool) {
+	r, ok := c.Added[name]
 	if !ok {
-		r, ok = t.Options.Reserved[name]
+		r, ok = c.Options.Reserved[name]
 	}
 	return r, ok
 }
 
 // Reservations returns all reservations by name.
-func (t *Config) Reservations() map[string]options.Reservation {
+func (c *Config) Reservations() map[string]options.Reservation {
 	all := map[string]options.Reservation{}
-	maps.Copy(all, t.Options.Reserved)
-	maps.Copy(all, t.Added)
+	maps.Copy(all, c.Options.Reserved)
+	maps.Copy(all, c.Added)
 	return all
 }
 
 // Rules returns the rules for the choice of addresses.
-func (t *Config) Rules() allocator.Rules {
+func (c *Config) Rules() allocator.Rules {
 	reserved := map[string]netip.Addr{}
-	for name, r := range t.Reservations() {
+	for name, r := range c.Reservations() {
 		reserved[name] = r.Addr
 	}
-	return allocator.Rules{Quarantine: t.Options.Quarantine, Keep: t.Options.Keep, Reserved: reserved}
+	return allocator.Rules{Quarantine: c.Options.Quarantine, Keep: c.Options.Keep, Reserved: reserved}
 }

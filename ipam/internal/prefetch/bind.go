@@ -35,11 +35,11 @@ type Labeler func(ctx context.Context, subnet netip.Prefix, a netip.Addr, endpoi
 
 // Bind records the new user of an address, and returns its labels. It waits for the server unless the record already has
 // the answer, or the plugin has just started. Without an answer, it returns no labels and no refusal: the outcome is
-// applied later, through Host.Label. The last argument is ignored.
-func (s *Pool) Bind(ctx context.Context, a netip.Addr, u Use, _ bool) (map[string]string, error) {
-	defer s.Changed()
+// applied later, through Client.Label. The last argument is ignored.
+func (p *Pool) Bind(ctx context.Context, a netip.Addr, u Use, _ bool) (map[string]string, error) {
+	defer p.Changed()
 	wait := false
-	err := s.save(ctx, func(st *state) {
+	err := p.save(ctx, func(st *state) {
 		st.editGrant(a, func(g *grant) {
 			if !g.Bound || !g.Use.like(u) {
 				g.Bound, g.Labels = st.acceptedWithoutLabels(u.Options), nil
@@ -48,17 +48,17 @@ func (s *Pool) Bind(ctx context.Context, a netip.Addr, u Use, _ bool) (map[strin
 			g.Use, g.Due, g.Refused = u, true, ""
 		})
 	})
-	if err == nil && wait && !s.startingUp() {
-		err = s.request(ctx, func(ctx context.Context) error { return s.bindLocked(ctx, a) })
+	if err == nil && wait && !p.startingUp() {
+		err = p.request(ctx, func(ctx context.Context) error { return p.bindLocked(ctx, a) })
 		if isUnreachable(err) {
 			err = nil
 		}
 	}
-	return s.snapshot().Grants[a].Labels, err
+	return p.snapshot().Grants[a].Labels, err
 }
 
 // startingUp reports whether the engine may still be starting the containers that the network had before a reboot.
-func (s *Pool) startingUp() bool { return s.fromDisk && s.client.Now().Sub(s.loaded) < startupTime }
+func (p *Pool) startingUp() bool { return p.fromDisk && p.client.Now().Sub(p.loaded) < startupTime }
 
 // acceptedWithoutLabels reports whether the server has bound an endpoint with these options, and sent no labels.
 func (r record) acceptedWithoutLabels(options map[string]string) bool {
@@ -71,29 +71,29 @@ func (r record) acceptedWithoutLabels(options map[string]string) bool {
 }
 
 // Name notes the name of the container that has an address. It does not wait for the server.
-func (s *Pool) Name(ctx context.Context, a netip.Addr, name string) error {
-	if u := s.snapshot().Grants[a].Use; u.Endpoint == "" || u.Name == name {
+func (p *Pool) Name(ctx context.Context, a netip.Addr, name string) error {
+	if u := p.snapshot().Grants[a].Use; u.Endpoint == "" || u.Name == name {
 		return nil
 	}
-	defer s.Changed()
-	return s.saveGrant(ctx, a, func(g *grant) { g.Use.Name, g.Due = name, true })
+	defer p.Changed()
+	return p.saveGrant(ctx, a, func(g *grant) { g.Use.Name, g.Due = name, true })
 }
 
 // bindLocked tells the server which endpoint has an address; callLock is held.
-func (s *Pool) bindLocked(ctx context.Context, a netip.Addr) error {
-	u, q := s.snapshot().Grants[a].Use, ipamapi.Request{Address: a}
+func (p *Pool) bindLocked(ctx context.Context, a netip.Addr) error {
+	u, q := p.snapshot().Grants[a].Use, ipamapi.Request{Address: a}
 	if u.Endpoint != "" {
 		q.Endpoint, q.Name, q.MAC, q.Options = u.Endpoint, u.Name, u.MAC, u.Options
 		q.OVSBridge = u.OVSBridge
 	}
-	response, err := s.callServerLocked(ctx, ipamapi.Bind, q)
+	response, err := p.callServerLocked(ctx, ipamapi.Bind, q)
 	if isUnreachable(err) {
 		return err
 	}
 	if invalid := checkLabels(response.Labels); err == nil && invalid != nil {
-		err = s.invalid(invalid)
+		err = p.invalid(invalid)
 	}
-	return cmp.Or(err, s.saveGrant(ctx, a, func(g *grant) {
+	return cmp.Or(err, p.saveGrant(ctx, a, func(g *grant) {
 		if !g.Use.like(u) { // the address has gone to another container meanwhile
 			return
 		}
@@ -107,11 +107,11 @@ func (s *Pool) bindLocked(ctx context.Context, a netip.Addr) error {
 }
 
 // label applies the recorded labels to the endpoints. After the server has refused a bind, the endpoint has none.
-func (s *Pool) label(ctx context.Context) (err error) {
-	r := s.snapshot()
+func (p *Pool) label(ctx context.Context) (err error) {
+	r := p.snapshot()
 	for a, g := range r.Grants {
-		if g.Use.Endpoint != "" && (g.Bound || g.Refused != "") && s.client.Label != nil {
-			err = cmp.Or(err, s.client.Label(ctx, r.Subnet, a, g.Use.Endpoint, g.Labels))
+		if g.Use.Endpoint != "" && (g.Bound || g.Refused != "") && p.client.Label != nil {
+			err = cmp.Or(err, p.client.Label(ctx, r.Subnet, a, g.Use.Endpoint, g.Labels))
 		}
 	}
 	return err

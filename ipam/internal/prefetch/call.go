@@ -76,16 +76,16 @@ func (v *server) with(ctx context.Context, t token, f func() error) error {
 }
 
 // call sends one request to the server. Each call has its own connection, so a new token or CA applies at once.
-func (h *Client) call(ctx context.Context, v *server, name string, q ipamapi.Request) (a ipamapi.Answer, err error) {
-	ctx, cancel := context.WithTimeout(ctx, h.CallTime)
+func (c *Client) call(ctx context.Context, v *server, name string, q ipamapi.Request) (a ipamapi.Answer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.CallTime)
 	defer cancel()
 	var timedOut *time.Time
 	defer func() { v.timedOut.Store(timedOut) }()
 	var connected atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
-	q.Host, q.HostName = h.ID, h.Name
+	q.Host, q.HostName = c.ID, c.Name
 	body, _ := json.Marshal(q) // marshaling a Request cannot fail
-	t, base, secret, err := h.transport(v.url)
+	t, base, secret, err := c.transport(v.url)
 	req, rerr := http.NewRequestWithContext(ctx, http.MethodPost, base+"/"+name, bytes.NewReader(body))
 	if err = cmp.Or(err, rerr); err != nil {
 		return a, unreachableError{v.errorf("cannot be asked: %w", err), true}
@@ -109,7 +109,7 @@ func (h *Client) call(ctx context.Context, v *server, name string, q ipamapi.Req
 		var dial *net.OpError
 		switch name := options.ServerName(v.url); {
 		case errors.Is(ctx.Err(), context.DeadlineExceeded):
-			now := h.Now()
+			now := c.Now()
 			timedOut = &now
 			err = errors.New("the call timed out")
 		case errors.As(err, &dial) && dial.Net == "unix": // the original error has the socket's path inside the plugin, which users do not know
@@ -135,22 +135,22 @@ func (h *Client) call(ctx context.Context, v *server, name string, q ipamapi.Req
 }
 
 // transport returns the HTTP transport for a server, which uses no proxy, with the base URL and the bearer token.
-func (h *Client) transport(url string) (t *http.Transport, base, secret string, err error) {
+func (c *Client) transport(url string) (t *http.Transport, base, secret string, err error) {
 	t = &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: 64 << 10}
 	name := options.ServerName(url)
 	if strings.HasPrefix(url, "unix:") {
 		t.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(h.Dir, name))
+			return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(c.Dir, name))
 		}
 		return t, "http://localhost", "", nil
 	}
 	file := filepath.Join("servers", name)
-	text, err := input.ReadFile(filepath.Join(h.Dir, file+".token"))
+	text, err := input.ReadFile(filepath.Join(c.Dir, file+".token"))
 	secret = strings.TrimSpace(string(text))
 	if err != nil || secret == "" || strings.ContainsFunc(secret, unicode.IsControl) {
 		return t, "", "", fmt.Errorf("no token; write it, as one line of ASCII,%s.token in weft's state directory", errtext.ToServerFile+name)
 	}
-	if text, err = input.ReadFile(filepath.Join(h.Dir, file+".crt")); !errors.Is(err, fs.ErrNotExist) {
+	if text, err = input.ReadFile(filepath.Join(c.Dir, file+".crt")); !errors.Is(err, fs.ErrNotExist) {
 		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
 			return t, "", "", fmt.Errorf("%s.crt in weft's state directory has no certificate; write the CA's in PEM form, or remove the file", file)

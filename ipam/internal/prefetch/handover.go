@@ -23,11 +23,11 @@ type pendingError struct{ error }
 
 // GetStatic is like Get, for a request that no other address will satisfy. If another host has the address, it waits
 // for that host's decision.
-func (s *Pool) GetStatic(ctx context.Context, want netip.Addr) error {
-	waiting, cancel := context.WithTimeout(ctx, s.client.HandoverTime)
+func (p *Pool) GetStatic(ctx context.Context, want netip.Addr) error {
+	waiting, cancel := context.WithTimeout(ctx, p.client.HandoverTime)
 	defer cancel()
 	for {
-		err := s.Get(ctx, want)
+		err := p.Get(ctx, want)
 		if !errors.As(err, new(pendingError)) {
 			return err
 		}
@@ -41,21 +41,21 @@ func (s *Pool) GetStatic(ctx context.Context, want netip.Addr) error {
 
 // yieldSparesLocked polls the server for addresses that other hosts want, and releases those that are spare. The next
 // poll tells the server that this host keeps the others; callLock is held.
-func (s *Pool) yieldSparesLocked(ctx context.Context) error {
-	now := s.client.Now()
-	if st := s.snapshot(); !st.handover || now.Sub(st.polled) < minPollPause {
+func (p *Pool) yieldSparesLocked(ctx context.Context) error {
+	now := p.client.Now()
+	if st := p.snapshot(); !st.handover || now.Sub(st.polled) < minPollPause {
 		return nil
 	}
-	s.note(func(st *state) { st.polled = now })
+	p.note(func(st *state) { st.polled = now })
 	for range 2 { // the second poll delivers the decision
-		wanted, err := s.callServerLocked(ctx, ipamapi.Wanted, ipamapi.Request{})
+		wanted, err := p.callServerLocked(ctx, ipamapi.Wanted, ipamapi.Request{})
 		if err != nil {
 			return err
 		}
 		if len(wanted.Addresses) == 0 {
 			break
 		}
-		if err := s.yieldLocked(ctx, wanted.Addresses); err != nil {
+		if err := p.yieldLocked(ctx, wanted.Addresses); err != nil {
 			return err
 		}
 	}
@@ -63,25 +63,25 @@ func (s *Pool) yieldSparesLocked(ctx context.Context) error {
 }
 
 // yieldLocked releases those of the wanted addresses that are spare; callLock is held.
-func (s *Pool) yieldLocked(ctx context.Context, wanted []netip.Addr) error {
-	spares, _, _ := s.unused()
+func (p *Pool) yieldLocked(ctx context.Context, wanted []netip.Addr) error {
+	spares, _, _ := p.unused()
 	spares = slices.DeleteFunc(spares, func(a netip.Addr) bool { return !slices.Contains(wanted, a) })
 	for _, a := range spares {
-		if err := s.retireLocked(ctx, a); err != nil {
+		if err := p.retireLocked(ctx, a); err != nil {
 			return err
 		}
 	}
 	// Replace the spares first. Afterwards, the server would grant the same addresses again.
-	for s.lacksSpare() {
-		if s.addSpareLocked(ctx) != nil { // the next sync round reports the error
+	for p.lacksSpare() {
+		if p.addSpareLocked(ctx) != nil { // the next sync round reports the error
 			break
 		}
 	}
 	for _, a := range spares {
-		if !s.snapshot().Grants[a].Back { // a container got the address first
+		if !p.snapshot().Grants[a].Back { // a container got the address first
 			continue
 		}
-		if err := s.releaseAddressLocked(ctx, a); err != nil {
+		if err := p.releaseAddressLocked(ctx, a); err != nil {
 			return err
 		}
 	}

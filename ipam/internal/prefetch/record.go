@@ -7,7 +7,7 @@ import (
 	"github.com/weftnet/weft/internal/ipamapi"
 )
 
-// record is the stored form of a Stock.
+// record is the stored form of a Pool.
 type record struct {
 	Version   int
 	Host, URL string
@@ -39,7 +39,7 @@ type grant struct {
 	Back    bool              `json:",omitempty"` // the address is to be released at the server
 
 	static bool      // a container has requested the address with --ip; stored in staticRecord
-	freed  time.Time // when a container last released the address; zero if none has since the Stock was loaded
+	freed  time.Time // when a container last released the address; zero if none has since the Pool was loaded
 	failed time.Time // when the last call about the address got no response
 }
 

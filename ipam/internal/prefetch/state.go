@@ -12,17 +12,17 @@ import (
 	"github.com/weftnet/weft/ipam/internal/records"
 )
 
-// phase is a stage in the life of a Stock. It only advances.
+// phase is a stage in the life of a Pool. It only advances.
 type phase int
 
 const (
 	awaitingPool phase = iota // the record was read from disk, and no pool has claimed it
-	serving                   // a pool uses the Stock, or is about to
+	serving                   // an address pool uses the Pool, or is about to
 	leaving                   // the network is to be released at the server
 	deleted                   // the record is deleted
 )
 
-// state is everything that changes in a Stock. Only the record is stored.
+// state is everything that changes in a Pool. Only the record is stored.
 type state struct {
 	record
 	phase    phase
@@ -42,7 +42,7 @@ type state struct {
 // assignable reports whether this host may give an address to a container.
 func (st *state) assignable(a netip.Addr) bool { return a != st.retiring && st.owns(a) }
 
-// hasPool reports whether a pool uses the Stock.
+// hasPool reports whether an address pool uses the Pool.
 func (st *state) hasPool() bool { return st.phase == serving && st.pool != nil }
 
 // editGrant changes the grant of an address, if there is one.
@@ -53,7 +53,7 @@ func (st *state) editGrant(a netip.Addr, edit func(*grant)) {
 	}
 }
 
-// stateOwner owns the state of a Stock. Readers get an immutable snapshot, and never wait. Writers edit a copy, one at
+// stateOwner owns the state of a Pool. Readers get an immutable snapshot, and never wait. Writers edit a copy, one at
 // a time, which then replaces the snapshot. An edit takes no lock and makes no call to the server.
 type stateOwner struct {
 	disk records.Store

@@ -11,7 +11,7 @@ import (
 
 const staticKeys = "ipam/server-static/" // the prefix of the keys of staticRecord; the rest is as for keys
 
-// staticRecord lists a Stock's addresses that are held for --ip.
+// staticRecord lists a Pool's addresses that are held for --ip.
 type staticRecord struct {
 	Version   int
 	Addresses []netip.Addr
@@ -40,10 +40,10 @@ func (r record) batch() (store.Batch, error) {
 	return b, err
 }
 
-// loadStatic marks the static addresses of the loaded Stocks.
-func (h *Client) loadStatic(ctx context.Context) error {
+// loadStatic marks the static addresses of the loaded Pools.
+func (c *Client) loadStatic(ctx context.Context) error {
 	records := map[string]staticRecord{}
-	err := h.Disk.Each(ctx, staticKeys, func(r store.Record) error {
+	err := c.Disk.Each(ctx, staticKeys, func(r store.Record) error {
 		var held staticRecord
 		err := store.Decode(r.Key, r.Value, &held)
 		records[r.Key] = held
@@ -52,9 +52,9 @@ func (h *Client) loadStatic(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, s := range h.all() {
-		key := staticKeys + s.snapshot().Request.Key
-		s.note(func(st *state) {
+	for _, p := range c.all() {
+		key := staticKeys + p.snapshot().Request.Key
+		p.note(func(st *state) {
 			for _, a := range records[key].Addresses {
 				st.editGrant(a, func(g *grant) { g.static = !g.Back })
 			}

@@ -27,7 +27,7 @@ const (
 
 // FirstPort returns the first relay port. It is derived from the WireGuard port, so that instances on one host do not
 // collide. All relay ports are above the well-known ports and below the ephemeral range.
-func FirstPort(cipher uint16) uint16 { return 16<<10 + cipher%16<<10 }
+func FirstPort(wireGuardPort uint16) uint16 { return 16<<10 + wireGuardPort%16<<10 }
 
 // rank orders the relays of a pair. Each pair has another order, so that every host gets its share.
 func rank(relay datapath.Key, a, b uint64) uint64 {

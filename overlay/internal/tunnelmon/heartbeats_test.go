@@ -66,11 +66,11 @@ func TestWarningForSilentHostMentionsOlderRelease(t *testing.T) {
 	x.update([]cluster.Peer{{ID: "b", Name: "b", VTEP: vtep(1), Networks: []uint32{42}}}, map[uint32]record.Network{42: rec}, now)
 	const word = "older release"
 	if list := x.Warnings(now.Add(time.Minute)); len(list) != 1 || !strings.Contains(list[0].Reason, word) {
-		t.Errorf("troubles %+v, want a word of an %s", list, word)
+		t.Errorf("warnings %+v, want a word of an %s", list, word)
 	}
 	x.hosts[tunnelKey{id: "b"}].Received = 1
 	if list := x.Warnings(now.Add(time.Minute)); len(list) != 1 || strings.Contains(list[0].Reason, word) {
-		t.Errorf("troubles %+v, want no word of an %s", list, word)
+		t.Errorf("warnings %+v, want no word of an %s", list, word)
 	}
 }
 
@@ -105,17 +105,17 @@ func TestHeartbeatsIgnoreUnreachableAndUnknownHosts(t *testing.T) {
 		t.Fatalf("links %v", links)
 	}
 	if list := x.Warnings(now.Add(time.Minute)); len(list) != 1 {
-		t.Errorf("troubles %+v, want one", list)
+		t.Errorf("warnings %+v, want one", list)
 	}
 	unreachable := peer
 	unreachable.Unreachable = now
 	x.update([]cluster.Peer{unreachable}, nets, now)
 	if list := x.Warnings(now.Add(time.Minute)); len(list) != 0 || x.Counters("b") != nil || x.heartbeat(links[0]) != nil {
-		t.Errorf("an unreachable host has troubles %+v", list)
+		t.Errorf("an unreachable host has warnings %+v", list)
 	}
 	x.update([]cluster.Peer{peer}, nets, now.Add(time.Minute))
 	if list := x.Warnings(now.Add(time.Minute)); len(list) != 0 {
-		t.Errorf("a host that is back has troubles %+v", list)
+		t.Errorf("a host that is back has warnings %+v", list)
 	}
 	other := newMonitor("c", time.Second)
 	other.update([]cluster.Peer{{ID: "a", Name: "a", VTEP: vtep(0), Networks: []uint32{42}}}, nets, now)
@@ -150,6 +150,6 @@ func TestEncryptedTunnelIsMonitoredSeparately(t *testing.T) {
 	x.handleHeartbeat(links[0], other.heartbeat(links[0]))
 	x.hosts[tunnelKey{"b", ""}].heard, x.hosts[tunnelKey{"b", ""}].answered = now.Add(time.Minute), now.Add(time.Minute)
 	if list := x.Warnings(now.Add(time.Minute)); len(list) != 1 || !strings.Contains(list[0].Remedy, "UDP port 7957") {
-		t.Errorf("troubles %+v", list)
+		t.Errorf("warnings %+v", list)
 	}
 }

@@ -193,7 +193,7 @@ func TestPrintFormatsAndCountsFindings(t *testing.T) {
 func TestUnreachableHostIsPrintedOnce(t *testing.T) {
 	gossipAddr := netip.MustParseAddrPort("192.0.2.2:7947")
 	for _, c := range []struct {
-		trouble       string
+		warning       string
 		gossipResults map[netip.AddrPort]error
 		want          health.Code
 		found         int
@@ -205,8 +205,8 @@ func TestUnreachableHostIsPrintedOnce(t *testing.T) {
 	} {
 		p := Plugin{Host: hoststatus.Empty(), GossipPorts: c.gossipResults}
 		p.Cluster.Peers = []cluster.Peer{{ID: "2", Name: "host2", VTEP: gossipAddr.Addr(), Unreachable: time.Now()}}
-		if c.trouble != "" {
-			p.Cluster.Warnings = []cluster.Warning{{Peer: "192.0.2.2", ID: "2", Reason: c.trouble}}
+		if c.warning != "" {
+			p.Cluster.Warnings = []cluster.Warning{{Peer: "192.0.2.2", ID: "2", Reason: c.warning}}
 		}
 		d := Document{Findings: Facts{Plugins: []Plugin{p}}.Findings()}
 		d.Findings = slices.DeleteFunc(d.Findings, func(f health.Finding) bool { return f.ID != "2" })

@@ -78,29 +78,29 @@ func resultOf(status overlay.Status) Result {
 }
 
 // refusedByAll reports whether each of the token's hosts has another password, so that waiting is pointless.
-func refusedByAll(token overlay.JoinConfig, troubles []cluster.Warning) bool {
+func refusedByAll(token overlay.JoinConfig, warnings []cluster.Warning) bool {
 	for _, peer := range token.Peers {
-		if !refusedBy(peer, troubles) {
+		if !refusedBy(peer, warnings) {
 			return false
 		}
 	}
 	return true
 }
 
-func refusedBy(peer string, troubles []cluster.Warning) bool {
-	return slices.ContainsFunc(troubles, func(t cluster.Warning) bool { return t.Peer == peer && gossip.IsWrongPassword(t) })
+func refusedBy(peer string, warnings []cluster.Warning) bool {
+	return slices.ContainsFunc(warnings, func(t cluster.Warning) bool { return t.Peer == peer && gossip.IsWrongPassword(t) })
 }
 
 // cause says why a peer does not answer, from the plugin's warnings and the result of a TCP connection.
-func cause(peer string, troubles []cluster.Warning, dialErr error) string {
-	if t, missing := cluster.MissingUnderlay(troubles); missing {
+func cause(peer string, warnings []cluster.Warning, dialErr error) string {
+	if t, missing := cluster.MissingUnderlay(warnings); missing {
 		return strings.TrimSuffix(t.Reason+"; "+t.Remedy, "; ")
 	}
 	host, _ := splitPeer(peer)
 	open := "on both hosts open " + PortsOf(peer).String()
-	other := slices.IndexFunc(troubles, func(t cluster.Warning) bool { return t.Peer != peer })
+	other := slices.IndexFunc(warnings, func(t cluster.Warning) bool { return t.Peer != peer })
 	switch {
-	case refusedBy(peer, troubles):
+	case refusedBy(peer, warnings):
 		return fmt.Sprintf("%s refuses the token, which is wrong or outdated; copy it again from `weft cluster token` there", host)
 	case errors.As(dialErr, new(*net.DNSError)):
 		return fmt.Sprintf("the name %s cannot be looked up; write the host's address after the token's @", host)
@@ -111,7 +111,7 @@ func cause(peer string, troubles []cluster.Warning, dialErr error) string {
 	case dialErr != nil:
 		return fmt.Sprintf("%s does not answer; check that the host and any VPN to it run, and %s", peer, open)
 	case other >= 0:
-		t := troubles[other]
+		t := warnings[other]
 		return strings.TrimSuffix(fmt.Sprintf("%s: %s; %s", t.Peer, t.Reason, t.Remedy), "; ")
 	}
 	return fmt.Sprintf("%s accepts TCP, but no message arrives from it; %s", peer, open)

@@ -17,13 +17,13 @@ func TestMissingNamesOnlyFilesThatAreNeeded(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "servers/known.token"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []struct{ url, trouble, want string }{
+	for _, c := range []struct{ url, warning, want string }{
 		{"https://known:8443", "", ""},
 		{"https://known", "its certificate is from an unknown authority", `install -Dm600 ipam.crt "/state/servers/known.crt"`},
 		{"https://New/weft", "", `install -Dm600 ipam.token "/state/servers/new.token"; install -Dm600 ipam.crt "/state/servers/new.crt"`},
 		{"unix:ipam.sock", "", `start weft-ipam with --listen unix:"/state/ipam.sock"`},
 	} {
-		pool := poolstatus.Pool{Server: &poolstatus.Server{URL: c.url, Warning: c.trouble}}
+		pool := poolstatus.Pool{Server: &poolstatus.Server{URL: c.url, Warning: c.warning}}
 		needs := Of(nil, []poolstatus.Pool{pool, pool, {}})
 		needs.AddPool(nil)
 		needs.AddPool(map[string]string{"server": c.url})

@@ -50,7 +50,7 @@ type Client struct {
 	owed  map[string]bool // keys that the disk lists for deletion
 }
 
-// NewClient returns a host without pending releases; see [Host.Load]. Without a cluster, s is nil.
+// NewClient returns a client without pending releases; see [Client.Load]. Without a cluster, s is nil.
 func NewClient(id, name string, s Store, d Disk) *Client {
 	if s == nil {
 		s = none{}

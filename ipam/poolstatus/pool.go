@@ -136,8 +136,8 @@ type pool struct {
 }
 
 // Of returns the status of a pool, without stranded addresses.
-func Of(t *poolconfig.Config, b *allocator.Allocator, c *etcdclaims.Cache, l *leases.Table) Pool {
-	p := pool{t, b, c, l}
+func Of(config *poolconfig.Config, al *allocator.Allocator, c *etcdclaims.Cache, l *leases.Table) Pool {
+	p := pool{config, al, c, l}
 	list := p.IDs()
 	st := Pool{
 		ID: list[0].String(), Space: p.Space, Pool: p.Prefix.String(), SubPool: list[0].RangeText(),
