@@ -58,7 +58,6 @@ linters:
             - "!**/cmd/weft/internal/inspect/nettrace/**"
             - "!**/cmd/weft/internal/inspect/nftchain/**"
             - "!**/cmd/weft/internal/inspect/stubresolver/**" # opens the files of containers with O_PATH
-            - "!**/cmd/weft/internal/report/layout/width.go" # reads the size of the terminal
             - "!**/cmd/weft/terminal_test.go" # opens a pseudoterminal
             - "!**/cmd/weft/internal/doctor/*_netns_test.go"
             - "!**/e2e/**"
@@ -131,9 +130,9 @@ linters:
             - {pkg: github.com/insomniacslk/dhcp, desc: only internal/dhcp speaks DHCP}
         dns-library:
           list-mode: lax
-          files: ["$all", "!**/internal/resolver/**", "!**/driver/proxy/discovery/**", "!**/cmd/weft/internal/inspect/stubresolver/**", "!**/e2e/daemon/**", "!**/e2e/probe/**"]
+          files: ["$all", "!**/internal/resolver/**", "!**/internal/kernel/subnets_in_use.go", "!**/driver/proxy/discovery/**", "!**/cmd/weft/internal/inspect/stubresolver/**", "!**/e2e/daemon/**", "!**/e2e/probe/**"]
           deny:
-            - {pkg: github.com/miekg/dns, desc: only the resolvers and discovery speak DNS}
+            - {pkg: github.com/miekg/dns, desc: only the resolvers and discovery speak DNS; the kernel package reads resolv.conf}
         store-libraries:
           list-mode: lax
           files: ["$all", "!**/internal/store/**"]
@@ -168,6 +167,7 @@ linters:
         prometheus:
           list-mode: lax
           files: ["$all", "!**/cmd/weft/internal/daemon/metrics/**"]
+          allow: [github.com/prometheus/procfs] # It only parses /proc.
           deny:
             - {pkg: github.com/prometheus, desc: only cmd/weft/internal/daemon/metrics speaks to Prometheus}
         engine-api:

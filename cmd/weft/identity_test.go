@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,6 +40,12 @@ func TestIdentityAdoptNeedsConfirmationAndIntactFile(t *testing.T) {
 	adopt(1, "not a DUID", "{}")
 	adopt(1, "unchanged output", saved[:60])
 	adopt(1, "needs an origin", strings.ReplaceAll(saved, "dhcp=", ""))
+	image := filepath.Join(t.TempDir(), "disk.img")
+	if err := errors.Join(os.WriteFile(image, nil, 0o600), os.Truncate(image, 1<<30)); err != nil {
+		t.Fatal(err)
+	}
+	run(1, "disk.img: larger than 4 MiB", "identity", "adopt", image, "--yes")
+	run(1, "/dev/zero: larger than 4 MiB", "identity", "adopt", "/dev/zero", "--yes")
 	run(0, own, "identity")
 
 	for _, text := range []string{id, saved} {

@@ -2,8 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -155,12 +156,12 @@ func (p program) readPolicy(file string) (string, error) {
 		defer func() { _ = f.Close() }()
 		from = f
 	}
-	b, err := io.ReadAll(io.LimitReader(from, maxPolicyFileSize+1))
+	b, err := input.ReadAll(from, maxPolicyFileSize)
+	if errors.Is(err, input.TooLargeError{Limit: maxPolicyFileSize}) {
+		return "", usageErrorf("%s: %v", file, err)
+	}
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", file, err)
-	}
-	if len(b) > maxPolicyFileSize {
-		return "", usageErrorf("%s: longer than %d bytes; is this the file?", file, maxPolicyFileSize)
 	}
 	rules, err := policy.ParseFile(b)
 	if err != nil {

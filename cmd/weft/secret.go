@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -15,6 +14,9 @@ import (
 	"github.com/weftnet/weft/overlay"
 )
 
+// maxPasswordFileSize limits the file with a password, in bytes.
+const maxPasswordFileSize = 4096
+
 // secret implements `weft secret`. It changes the cluster's password during operation, in three
 // steps. Each step has to be done on all hosts before the next.
 func (p program) secret() *cobra.Command {
@@ -22,7 +24,7 @@ func (p program) secret() *cobra.Command {
 	step := func(name, short string) *cobra.Command {
 		c := &cobra.Command{Use: name, Short: short + "; the password is read from standard input", Args: argCount(0, 0)}
 		c.RunE = func(c *cobra.Command, _ []string) error {
-			data, err := io.ReadAll(io.LimitReader(p.in, 4096))
+			data, err := input.ReadAll(p.in, maxPasswordFileSize)
 			if err != nil {
 				return fmt.Errorf("read the password: %w", err)
 			}
@@ -71,8 +73,13 @@ func (p program) reportSecretRemoval(result overlay.SecretResult) error {
 // too.
 func secretStep(step string, data []byte, send func(password string) (overlay.SecretResult, error)) (overlay.SecretResult, error) {
 	raw := strings.TrimRight(string(data), "\r\n")
-	password := strings.TrimRight(string(decodePassword(data)), "\r\n")
+	text, err := decodePassword(data)
+	password := strings.TrimRight(string(text), "\r\n")
 	switch {
+	case err != nil && step == overlay.SecretAdd:
+		return overlay.SecretResult{}, fmt.Errorf("read the password: %w", err)
+	case err != nil:
+		return send(raw)
 	case password == raw || step == overlay.SecretAdd:
 		return send(password)
 	case step == overlay.SecretRemove:
@@ -94,13 +101,12 @@ func secretStep(step string, data []byte, send func(password string) (overlay.Se
 	return result, err
 }
 
-// decodePassword decodes a password file that has a byte order mark or is in UTF-16. Any other file keeps its bytes,
-// even line ends within the password.
-func decodePassword(data []byte) []byte {
+// decodePassword decodes a password file that has a byte order mark. Any other file keeps its bytes, even line ends
+// within the password.
+func decodePassword(data []byte) ([]byte, error) {
 	marked := slices.ContainsFunc([]string{"\ufeff", "\xff\xfe", "\xfe\xff"}, func(bom string) bool { return bytes.HasPrefix(data, []byte(bom)) })
-	text, err := input.Text(data)
-	if err != nil || !marked && bytes.IndexByte(data, 0) < 0 {
-		return data
+	if !marked {
+		return data, nil
 	}
-	return text
+	return input.Text(data)
 }

@@ -77,6 +77,9 @@ func TestSecretKeepsTheBytesOfExistingPasswords(t *testing.T) {
 	}{
 		{"add", "a\r\nb\r\n", nil, []string{"a\r\nb"}, 0},
 		{"add", "ab\x00c", nil, []string{"ab\x00c"}, 0},
+		{"add", "a\x00b\x00", nil, []string{"a\x00b\x00"}, 0},
+		{"add", "\xff\xfe\x00\x00a\x00\x00\x00", nil, nil, 1},
+		{"add", strings.Repeat("a", maxPasswordFileSize+1), nil, nil, 1},
 		{"add", marked, []string{"one"}, []string{"one"}, 1},
 		{"use", marked + "\r\n", []string{"one"}, []string{"one", marked}, 0},
 		{"use", marked, []string{"one", marked}, []string{"one", marked}, 1},

@@ -13,7 +13,7 @@ func (r Rule) checkAmbiguousPorts() error {
 		if whole.Proto == ICMP || whole.First > 0 || numbered.First == 0 {
 			continue
 		}
-		numbers := portNumbers(r.Ports[i:])
+		numbers := clip(portNumbers(r.Ports[i:]))
 		return fmt.Errorf("this means all ports of %[1]s; write %[1]s %[3]s %[2]s %[3]s, or for all ports %[2]s %[3]s %[1]s",
 			ProtocolName(whole.Proto), ProtocolName(numbered.Proto), numbers)
 	}

@@ -130,9 +130,9 @@ func (p Policy) Check() error {
 	for _, r := range p.Allow {
 		switch in, out := r.leadsIn(), r.leadsOut(); {
 		case in && !out && !p.Closed:
-			return fmt.Errorf("allow %s: has no effect, because the policy is open; add policy=closed", r)
+			return fmt.Errorf("allow %s: has no effect, because the policy is open; add policy=closed", clip(r.String()))
 		case out && !in && p.Leaving() == EgressAny:
-			return fmt.Errorf("allow %s: has no effect with egress_policy=any; remove one of the two", r)
+			return fmt.Errorf("allow %s: has no effect with egress_policy=any; remove one of the two", clip(r.String()))
 		}
 	}
 	return p.checkSize()

@@ -102,3 +102,22 @@ func TestStoredPolicyWithTooManyRangesStillLoads(t *testing.T) {
 		t.Errorf("%d misreads, %v", len(p.Misreads()), err)
 	}
 }
+
+func TestErrorsDoNotRepeatALongRule(t *testing.T) {
+	var ports, groups strings.Builder
+	for i := range 200 {
+		fmt.Fprintf(&ports, ",%d", 1000+2*i)
+		fmt.Fprintf(&groups, ",group%d", i)
+	}
+	for text, cause := range map[string]string{
+		"policy=open\nallow web" + groups.String() + " -> db":              "the policy is open",
+		"egress_policy=any\nallow web" + groups.String() + " -> internet":  "egress_policy=any",
+		"policy=closed\nallow web -> db udp tcp 80" + ports.String():       "this means all ports",
+		"policy=closed\nallow web -> db tcp " + strings.Repeat("8", 900e3): "is not a port",
+	} {
+		_, err := ParseFile([]byte(text))
+		if err == nil || !strings.Contains(err.Error(), cause) || len(err.Error()) > 400 {
+			t.Errorf("%.50q: got %.500v, want a short error with %q", text, err, cause)
+		}
+	}
+}

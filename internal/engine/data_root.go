@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/weftnet/weft/internal/input"
 )
 
 // infoTimeout is how long Roots waits for the engine. Tests raise it.
@@ -43,7 +45,7 @@ func (c Client) Roots(ctx context.Context, config, proc string) (list []string) 
 	var file struct {
 		DataRoot string `json:"data-root"`
 	}
-	if b, err := os.ReadFile(config); err == nil && json.Unmarshal(b, &file) == nil && filepath.IsAbs(file.DataRoot) {
+	if b, err := input.ReadBytes(config, input.MaxFileSize); err == nil && json.Unmarshal(b, &file) == nil && filepath.IsAbs(file.DataRoot) {
 		list = append(list, filepath.Clean(file.DataRoot))
 	}
 	lines, _ := filepath.Glob(filepath.Join(proc, "[0-9]*", "cmdline")) // Glob fails only for a malformed pattern.

@@ -1,9 +1,9 @@
 package engine
 
 import (
-	"fmt"
-	"slices"
 	"time"
+
+	"github.com/weftnet/weft/internal/dockerversion"
 )
 
 // debian12Version is the version of Debian 12's engine, with and without its security updates.
@@ -47,7 +47,5 @@ func (e *Engine) ResolvesFromHost() bool { return e.isAtLeast(28, 0, 0) }
 
 // isAtLeast reports whether the engine has this version or a later one.
 func (e *Engine) isAtLeast(major, minor, patch int) bool {
-	own := make([]int, 3)
-	_, _ = fmt.Sscanf(e.Version, "%d.%d.%d", &own[0], &own[1], &own[2]) // A missing number counts as 0.
-	return slices.Compare(own, []int{major, minor, patch}) >= 0
+	return dockerversion.Parse(e.Version).AtLeast(major, minor, patch)
 }

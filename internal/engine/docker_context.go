@@ -5,9 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/weftnet/weft/internal/input"
 )
 
 // Chosen returns the socket that the user has chosen for the docker command: by DOCKER_HOST, else by DOCKER_CONTEXT, else
@@ -53,7 +54,7 @@ func contextSocket(dir, name string) (string, error) {
 }
 
 func readJSON(file string, into any) error {
-	b, err := os.ReadFile(file)
+	b, err := input.ReadBytes(file, input.MaxFileSize)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/weftnet/weft/internal/dockerversion"
 )
 
 // Port is a port to publish, as the engine sends it to plugins: HostPort 0 stands for any.
@@ -90,8 +92,4 @@ func (e *Engine) GatewayEndpoints(c Container) (list []string) {
 }
 
 // MajorVersion returns the engine's major version, or 0 if it is unknown.
-func (e *Engine) MajorVersion() int {
-	first, _, _ := strings.Cut(e.Version, ".")
-	n, _ := strconv.Atoi(first)
-	return n
-}
+func (e *Engine) MajorVersion() int { return dockerversion.Parse(e.Version).Major }

@@ -182,11 +182,25 @@ func TestReadFileDecodesBOMCRLFAndUTF16(t *testing.T) {
 
 func TestTextRejectsBinaryAndRichTextFiles(t *testing.T) {
 	for data, cause := range map[string]string{
-		"\xff\xfe\x00\x00a\x00\x00\x00": "UTF-32", "\xff\xfea\x00b": "odd number of bytes", "PK\x03\x04\x00\x00": "NUL bytes",
+		"\xff\xfe\x00\x00a\x00\x00\x00": "UTF-32", "a\x00b\x00": "UTF-16 without a byte order mark", "PK\x03\x04\x00\x00": "NUL bytes",
 		`{\rtf1\ansi policy=closed}`: "Rich Text Format",
 	} {
 		_, err := input.Text([]byte(data))
 		wantError(t, data, err, cause)
+	}
+}
+
+func TestReadBytesStopsAtItsLimit(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte("four"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if data, err := input.ReadBytes(path, 4); err != nil || string(data) != "four" {
+		t.Errorf("a file at the limit: got %q, %v", data, err)
+	}
+	for _, path := range []string{path, "/dev/zero"} {
+		_, err := input.ReadBytes(path, 3)
+		wantError(t, path, err, path+": longer than 3 bytes")
 	}
 }
 

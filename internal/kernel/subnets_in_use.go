@@ -1,7 +1,6 @@
 package kernel
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +9,8 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 
+	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -74,21 +73,17 @@ func nameServers(path string) ([]netip.Prefix, error) {
 }
 
 func parseResolvConf(r io.Reader) ([]netip.Prefix, error) {
+	conf, err := dns.ClientConfigFromReader(r)
+	if err != nil {
+		return nil, fmt.Errorf("read name servers: %w", err)
+	}
 	var out []netip.Prefix
-	lines := bufio.NewScanner(r)
-	for lines.Scan() {
-		words := strings.Fields(lines.Text())
-		if len(words) < 2 || words[0] != "nameserver" {
-			continue
-		}
+	for _, server := range conf.Servers {
 		// Skip an invalid name server address, as the resolver does.
-		if a, err := netip.ParseAddr(words[1]); err == nil {
+		if a, err := netip.ParseAddr(server); err == nil {
 			a = a.Unmap().WithZone("")
 			out = append(out, netip.PrefixFrom(a, a.BitLen()))
 		}
-	}
-	if err := lines.Err(); err != nil {
-		return nil, fmt.Errorf("read name servers: %w", err)
 	}
 	return out, nil
 }

@@ -1,6 +1,6 @@
 // Package safefile has the locks and the durable files of commands that may run at the same time, or be killed.
 //
-// Entry points: [LockDir], [Create], [Replace], [WriteJSON], [Remove], [SyncFileSystem].
+// Entry points: [LockDir], [Create], [Replace], [Write], [WriteJSON], [Remove], [SyncFileSystem].
 package safefile
 
 import (

@@ -6,14 +6,16 @@ import (
 	"os"
 	"strings"
 	"syscall"
+
+	"github.com/weftnet/weft/internal/input"
 )
 
-// ReadRegular reads a file. It refuses a pipe or a device, which could make the command wait forever.
-func ReadRegular(path string) ([]byte, error) {
+// ReadRegular reads a file of at most limit bytes. It refuses a pipe or a device, which could make the command wait forever.
+func ReadRegular(path string, limit int64) ([]byte, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s: not a regular file", path)
 	}
-	return os.ReadFile(path)
+	return input.ReadBytes(path, limit)
 }
 
 // ReadBelow reads at most limit bytes of a regular file in a tree that somebody else controls. No link leads out of it.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 )
 
-// Replace writes another program's configuration file. It follows a symbolic link, and keeps the owner and the mode.
+// Replace writes a file that a person or another program maintains. It follows a symbolic link, and keeps the owner and the mode.
 // Everybody can read a new file. After a kill or a power cut, the file is whole or as it was.
 func Replace(path string, data []byte) error {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
@@ -30,16 +30,33 @@ func Replace(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
+	return write(path, data, mode, uid, gid)
+}
+
+// Write writes a file of this user, in place of whatever has its name. A program can be replaced while it runs. After a
+// kill or a power cut, the file is whole or as it was.
+func Write(path string, data []byte, mode fs.FileMode) error { return write(path, data, mode, -1, -1) }
+
+func write(path string, data []byte, mode fs.FileMode, uid, gid int) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".weft-*")
 	if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(f.Name()) }() // It is gone after the rename.
 	_, err = f.Write(data)
-	if err := cmp.Or(err, f.Chown(uid, gid), f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+	if ownerErr := f.Chown(uid, gid); !errors.Is(ownerErr, fs.ErrPermission) { // Only root may give a file away.
+		err = cmp.Or(err, ownerErr)
+	}
+	if err := cmp.Or(err, f.Chmod(mode), f.Sync(), f.Close()); err != nil {
+		_ = os.Remove(f.Name())
 		return err
 	}
-	if err := os.Rename(f.Name(), path); err != nil {
+	return moveIntoPlace(f.Name(), path)
+}
+
+// moveIntoPlace renames a temporary file that is on the disk, or else removes it.
+func moveIntoPlace(temporary, path string) error {
+	if err := os.Rename(temporary, path); err != nil {
+		_ = os.Remove(temporary)
 		return err
 	}
 	return SyncDir(filepath.Dir(path))

@@ -61,11 +61,7 @@ func WriteJSON(path string, value any) error {
 	if err := Create(temporary, append(data, '\n'), 0o600); err != nil {
 		return err
 	}
-	if err := os.Rename(temporary, path); err != nil {
-		_ = os.Remove(temporary)
-		return err
-	}
-	return SyncDir(filepath.Dir(path))
+	return moveIntoPlace(temporary, path)
 }
 
 // SyncDir writes the names in a directory to the disk. The fsync of a file covers only its content.

@@ -18,6 +18,7 @@ import (
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/internal/errtext"
 	"github.com/weftnet/weft/internal/ipamapi"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // Plan is the content of the file.
@@ -79,7 +80,7 @@ func (p *File) update(f func(*Plan, *ipamapi.Answer) error) (a ipamapi.Answer, e
 	if err != nil || bytes.Equal(before, after) {
 		return a, err
 	}
-	return a, replace(p.Path, append(after, '\n'))
+	return a, safefile.Replace(p.Path, append(after, '\n'))
 }
 
 // Network finds a network by key, name or subnet, or creates it.

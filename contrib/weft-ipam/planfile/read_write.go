@@ -7,8 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -22,7 +20,7 @@ import (
 
 // Read returns the plan in a file.
 func Read(path string) (*Plan, error) {
-	text, err := input.ReadFile(path)
+	text, err := input.ReadText(path, input.MaxDataSize)
 	if err != nil {
 		return nil, err
 	}
@@ -131,33 +129,4 @@ func (n *Network) check(earlier *Plan) error {
 		}
 	}
 	return nil
-}
-
-// replace atomically gives a file new content, and keeps its mode and symbolic links to it. After a power failure, the
-// file has either the old or the new content.
-func replace(path string, text []byte) error {
-	path, err := filepath.EvalSymlinks(path)
-	if err != nil {
-		return err
-	}
-	old, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err := errors.Join(err, f.Chmod(old.Mode()), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	dir, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
 }

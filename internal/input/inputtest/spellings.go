@@ -103,16 +103,15 @@ func Files(text string) map[string][]byte {
 	const bom = "\ufeff"
 	crlf := strings.ReplaceAll(text, "\n", "\r\n")
 	return map[string][]byte{
-		"UTF-8":                []byte(text),
-		"no final line end":    []byte(strings.TrimRight(text, "\n")),
-		"empty lines at end":   []byte(text + "\n\n"),
-		"CRLF":                 []byte(crlf),
-		"CR":                   []byte(strings.ReplaceAll(text, "\n", "\r")),
-		"BOM":                  []byte(bom + text),
-		"BOM and CRLF":         []byte(bom + crlf),
-		"UTF-16LE":             encodeUTF16(bom+crlf, binary.LittleEndian),
-		"UTF-16BE":             encodeUTF16(bom+crlf, binary.BigEndian),
-		"UTF-16LE without BOM": encodeUTF16(crlf, binary.LittleEndian),
+		"UTF-8":              []byte(text),
+		"no final line end":  []byte(strings.TrimRight(text, "\n")),
+		"empty lines at end": []byte(text + "\n\n"),
+		"CRLF":               []byte(crlf),
+		"CR":                 []byte(strings.ReplaceAll(text, "\n", "\r")),
+		"BOM":                []byte(bom + text),
+		"BOM and CRLF":       []byte(bom + crlf),
+		"UTF-16LE":           encodeUTF16(bom+crlf, binary.LittleEndian),
+		"UTF-16BE":           encodeUTF16(bom+crlf, binary.BigEndian),
 	}
 }
 

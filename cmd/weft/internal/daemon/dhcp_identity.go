@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"strings"
 
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/store"
@@ -46,9 +47,14 @@ func renewDUID(ctx context.Context, db *store.Bolt, copied bool) error {
 // directory instead.
 func dataRoot(state string) string {
 	if dir := managedPluginDir(state); dir != "" {
-		return filepath.Dir(filepath.Dir(dir))
+		return escapeAsMountinfo(filepath.Dir(filepath.Dir(dir)))
 	}
 	return filepath.Clean(state)
+}
+
+// escapeAsMountinfo spells a path as /proc/self/mountinfo does. The DUID is derived from that spelling.
+func escapeAsMountinfo(path string) string {
+	return strings.NewReplacer(" ", `\040`, "\t", `\011`, "\n", `\012`, `\`, `\134`).Replace(path)
 }
 
 func readFormerDUIDs(ctx context.Context, db *store.Bolt) (dhcp.DUIDList, error) {

@@ -2,10 +2,10 @@ package daemon
 
 import (
 	"context"
-	"os"
 	"path/filepath"
-	"strings"
 	"time"
+
+	"github.com/moby/sys/mountinfo"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon/restore"
 	"github.com/weftnet/weft/internal/supervise"
@@ -65,15 +65,12 @@ func managedPluginID(state string) string {
 // managedPluginDir returns the path of a managed plugin's directory within its file system, DATA-ROOT/plugins/ID, or ""
 // for a plain process.
 func managedPluginDir(state string) string {
-	b, err := os.ReadFile("/proc/self/mountinfo")
-	if err != nil {
+	mounts, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
+		found := m.Mountpoint == state && filepath.Base(m.Root) == "propagated-mount"
+		return !found, found
+	})
+	if err != nil || len(mounts) == 0 {
 		return ""
 	}
-	for line := range strings.Lines(string(b)) {
-		f := strings.Fields(line)
-		if len(f) > 4 && f[4] == state && filepath.Base(f[3]) == "propagated-mount" {
-			return filepath.Dir(f[3])
-		}
-	}
-	return ""
+	return filepath.Dir(mounts[0].Root)
 }

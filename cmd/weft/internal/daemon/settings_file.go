@@ -2,8 +2,8 @@ package daemon
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -33,7 +33,10 @@ func (p Process) ignoredSettingLines() []string {
 	if p.Env("INVOCATION_ID") == "" { // systemd sets INVOCATION_ID for a service.
 		return nil
 	}
-	data, err := os.ReadFile(filepath.Join(p.Root, settingsFile))
+	data, err := input.ReadBytes(filepath.Join(p.Root, settingsFile), input.MaxFileSize)
+	if errors.Is(err, input.TooLargeError{Limit: input.MaxFileSize}) {
+		return []string{err.Error()}
+	}
 	if err != nil {
 		return nil // the file is optional
 	}

@@ -2,13 +2,13 @@ package doctor
 
 import (
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/kernel/nft"
 )
 
@@ -24,7 +24,7 @@ func DamagedFirewallFiles(root string) (list []string) {
 	for _, pattern := range savedFirewalls {
 		paths, _ := filepath.Glob(filepath.Join(root, pattern)) // Glob fails only for a malformed pattern
 		for _, path := range paths {
-			text, err := os.ReadFile(path)
+			text, err := input.ReadBytes(path, input.MaxDataSize)
 			if err == nil && slices.ContainsFunc(strings.Split(string(text), "\n"), nft.IsDamagedRule) {
 				list = append(list, filepath.Join("/", strings.TrimPrefix(path, root)))
 			}

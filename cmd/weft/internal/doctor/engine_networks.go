@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -9,6 +8,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/dockerversion"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/internal/terminal"
@@ -24,8 +24,7 @@ func checkEngine(f Facts) []health.Finding {
 		}
 		return []health.Finding{f.engineUnavailable()}
 	}
-	var year, month int
-	if n, _ := fmt.Sscanf(f.Engine.Version, "%d.%d", &year, &month); n == 2 && year*100+month < 2010 {
+	if dockerversion.Parse(f.Engine.Version).KnownBefore(20, 10, 0) {
 		return []health.Finding{health.EngineOld.Of("", "%s", f.Engine.Version)}
 	}
 	return nil

@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/iptrule"
 )
 
@@ -159,7 +159,7 @@ func (f Facts) forwarded(n status.Network, e status.Endpoint) bool {
 func flushingConfigs(root string) (list []string) {
 	enabled, _ := filepath.Glob(filepath.Join(root, "etc/systemd/system/*.wants/nftables.service")) // Glob fails only for a malformed pattern
 	for _, path := range []string{"/etc/nftables.conf", "/etc/sysconfig/nftables.conf"} {
-		b, err := os.ReadFile(filepath.Join(root, path))
+		b, err := input.ReadBytes(filepath.Join(root, path), input.MaxDataSize)
 		if err != nil || len(enabled) == 0 {
 			continue
 		}

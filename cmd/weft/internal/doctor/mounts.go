@@ -1,15 +1,19 @@
 package doctor
 
 import (
+	"bytes"
 	"cmp"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
+
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/remedy"
 )
 
@@ -75,18 +79,13 @@ func resolve(path string) string {
 }
 
 // mountOf returns the mount point that a path is on, and the kind of its file system.
-func mountOf(mountinfo, path string) (at, kind string) {
-	b, _ := os.ReadFile(mountinfo) // if mountinfo is unreadable, assume the root file system
+func mountOf(table, path string) (at, kind string) {
+	text, _ := os.ReadFile(table) // if the table is unreadable, assume the root file system
+	mounts, _ := mountinfo.GetMountsFromReader(bytes.NewReader(text), nil)
 	at = "/"
-	for line := range strings.Lines(string(b)) {
-		before, after, _ := strings.Cut(line, " - ")
-		f, g := strings.Fields(before), strings.Fields(after)
-		if len(f) < 5 || len(g) == 0 {
-			continue
-		}
-		point := strings.ReplaceAll(f[4], `\040`, " ")
-		if rel, err := filepath.Rel(point, path); err == nil && rel != ".." && !strings.HasPrefix(rel, "../") && len(point) >= len(at) {
-			at, kind = point, g[0] // a later mount hides an earlier one
+	for _, m := range mounts {
+		if rel, err := filepath.Rel(m.Mountpoint, path); err == nil && filepath.IsLocal(rel) && len(m.Mountpoint) >= len(at) {
+			at, kind = m.Mountpoint, m.FSType // a later mount hides an earlier one
 		}
 	}
 	return at, kind
@@ -94,7 +93,7 @@ func mountOf(mountinfo, path string) (at, kind string) {
 
 // mountedAtBoot reports whether fstab or a unit of systemd has a mount point.
 func mountedAtBoot(root, at string) bool {
-	b, _ := os.ReadFile(filepath.Join(root, "etc/fstab"))
+	b, _ := input.ReadBytes(filepath.Join(root, "etc/fstab"), input.MaxFileSize)
 	for line := range strings.Lines(string(b)) {
 		f := strings.Fields(line)
 		if len(f) > 3 && !strings.HasPrefix(f[0], "#") && strings.ReplaceAll(f[1], `\040`, " ") == at {
@@ -103,7 +102,7 @@ func mountedAtBoot(root, at string) bool {
 	}
 	units, _ := filepath.Glob(filepath.Join(root, "etc/systemd/system/*.wants/*.mount")) // Glob fails only for a malformed pattern
 	return slices.ContainsFunc(units, func(unit string) bool {
-		b, _ := os.ReadFile(unit)
+		b, _ := input.ReadBytes(unit, input.MaxFileSize)
 		return slices.Contains(strings.Split(string(b), "\n"), "Where="+at)
 	})
 }

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // programTimeout limits one run of a program. Compose may take minutes to recreate a project.
@@ -107,16 +109,13 @@ func Masked(arg string) string {
 	return arg
 }
 
-// plainWord matches the arguments that need no quotes in a shell.
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
-
 // Line returns a command as one would type it into a shell, with secrets masked.
 func Line(name string, args ...string) string {
 	words := []string{name}
 	for _, arg := range args {
 		word := Masked(arg)
-		if word == arg && !plainWord.MatchString(strings.TrimSuffix(arg, "=***")) {
-			word = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+		if plain := strings.TrimSuffix(arg, "=***"); word == arg && remedy.ShellWord(plain) != plain {
+			word = remedy.Quoted(arg)
 		}
 		words = append(words, word)
 	}

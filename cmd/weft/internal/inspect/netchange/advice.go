@@ -2,7 +2,6 @@
 package netchange
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
@@ -12,25 +11,24 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
 // IPv6 is the flag that gives a network IPv6.
 const IPv6 = "--ipv6"
 
-// plainValue matches the values that need no quotes. It lacks the comma, which ends a flag in a sentence.
-var plainValue = regexp.MustCompile(`^[\w.:/-]+$`)
-
 // Option returns the flag that sets a driver option, quoted for a shell.
 func Option(key, value string) string {
 	return "-o " + quote(key) + "=" + quote(value)
 }
 
+// quote also quotes a comma, which ends a flag in a sentence, and an equals sign, which ends a key.
 func quote(word string) string {
-	if plainValue.MatchString(word) {
-		return word
+	if strings.ContainsAny(word, ",=") {
+		return remedy.Quoted(word)
 	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	return remedy.ShellWord(word)
 }
 
 // Advice returns the command that gives a network one flag. If there is none, it says to create the network again, or

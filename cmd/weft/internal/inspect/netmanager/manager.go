@@ -8,11 +8,12 @@ package netmanager
 import (
 	"errors"
 	"io/fs"
-	"os"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/input"
 )
 
 // Manager is a network manager, which need not be installed.
@@ -105,7 +106,7 @@ func (h Host) Managers() (list []Manager, err error) {
 
 // ReadText returns the text of a file, or "" if it is missing.
 func ReadText(file string) (string, error) {
-	text, err := os.ReadFile(file)
+	text, err := input.ReadBytes(file, input.MaxFileSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}

@@ -116,7 +116,7 @@ func (p *Namespace) View(ctx context.Context, from, to netip.Addr) (v View, err 
 			forwarding = setting("ipv6/conf/all/forwarding")
 		}
 		v.Forwards = forwarding != "" && forwarding != "0" // weft writes 2
-		v.Listeners, err = listeners("/proc/thread-self/net")
+		v.Listeners, err = listeners("/proc/thread-self")
 		return err
 	})
 	return v, err

@@ -1,17 +1,13 @@
 package nettrace
 
 import (
-	"bufio"
-	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/netip"
-	"os"
-	"strconv"
-	"strings"
+	"slices"
+
+	"github.com/prometheus/procfs"
 )
 
 // Listener is a socket that waits for connections or datagrams.
@@ -20,59 +16,38 @@ type Listener struct {
 	At    netip.AddrPort
 }
 
-// listenStates has the state of listening sockets in /proc/net: TCP_LISTEN, and TCP_CLOSE for unconnected UDP.
-var listenStates = map[string]string{"tcp": "0A", "udp": "07"}
-
-// listeners reads the sockets from the files in a directory like /proc/net.
+// listeners reads the sockets from the tables below a directory like /proc/self.
 func listeners(dir string) ([]Listener, error) {
-	out := []Listener{}
-	for _, name := range []string{"tcp", "tcp6", "udp", "udp6"} {
-		f, err := os.Open(dir + "/" + name)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // a kernel without IPv6 lacks the file
-		}
-		if err != nil {
-			return nil, fmt.Errorf("list sockets: %w", err)
-		}
-		list, err := parseSockets(f, name[:3])
-		if err = errors.Join(err, f.Close()); err != nil {
-			return nil, fmt.Errorf("list sockets: %w", err)
-		}
-		out = append(out, list...)
+	proc, err := procfs.NewFS(dir)
+	if err != nil {
+		return nil, fmt.Errorf("list sockets: %w", err)
 	}
+	tcp4, errTCP4 := proc.NetTCP()
+	tcp6, errTCP6 := proc.NetTCP6()
+	udp4, errUDP4 := proc.NetUDP()
+	udp6, errUDP6 := proc.NetUDP6()
+	for _, err := range []error{errTCP4, errTCP6, errUDP4, errUDP6} {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // A kernel without IPv6 lacks two tables.
+			return nil, fmt.Errorf("list sockets: %w", err)
+		}
+	}
+	out := []Listener{}
+	out = appendListeners(out, "tcp", stateListen, procfs.NetIPSocket(slices.Concat(tcp4, tcp6)))
+	out = appendListeners(out, "udp", stateUnconnected, procfs.NetIPSocket(slices.Concat(udp4, udp6)))
 	return out, nil
 }
 
-func parseSockets(r io.Reader, proto string) (out []Listener, err error) {
-	lines := bufio.NewScanner(r)
-	for lines.Scan() {
-		f := strings.Fields(lines.Text())
-		if len(f) < 4 || f[3] != listenStates[proto] {
-			continue
-		}
-		at, err := parseSocketAddr(f[1])
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, Listener{proto, at})
-	}
-	return out, lines.Err()
-}
+// The states of sockets that wait, as /proc/net shows them.
+const (
+	stateListen      = 10 // TCP_LISTEN
+	stateUnconnected = 7  // TCP_CLOSE, which UDP uses too
+)
 
-// parseSocketAddr parses ADDRESS:PORT in hexadecimal. The address consists of 32-bit words in host byte order.
-func parseSocketAddr(s string) (netip.AddrPort, error) {
-	addr, port, _ := strings.Cut(s, ":")
-	raw, err := hex.DecodeString(addr)
-	n, perr := strconv.ParseUint(port, 16, 16)
-	if err = errors.Join(err, perr); err != nil {
-		return netip.AddrPort{}, fmt.Errorf("socket address %q: %w", s, err)
+func appendListeners(list []Listener, proto string, state uint64, sockets procfs.NetIPSocket) []Listener {
+	for _, socket := range sockets {
+		if addr, ok := netip.AddrFromSlice(socket.LocalAddr); ok && socket.St == state {
+			list = append(list, Listener{proto, netip.AddrPortFrom(addr.Unmap(), uint16(socket.LocalPort))})
+		}
 	}
-	for i := 0; i+4 <= len(raw); i += 4 {
-		binary.BigEndian.PutUint32(raw[i:], binary.NativeEndian.Uint32(raw[i:]))
-	}
-	a, ok := netip.AddrFromSlice(raw)
-	if !ok {
-		return netip.AddrPort{}, fmt.Errorf("socket address %q: invalid length", s)
-	}
-	return netip.AddrPortFrom(a.Unmap(), uint16(n)), nil
+	return list
 }

@@ -3,9 +3,12 @@ package nettrace
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
+	"os"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"github.com/weftnet/weft/internal/testutil/netnstest"
@@ -192,20 +195,29 @@ func TestViewReadsLinksAndRouteOfNamespace(t *testing.T) {
 	}
 }
 
-func TestParseSocketsFindsListeningAddresses(t *testing.T) {
-	const head = "  sl  local_address rem_address   st\n"
-	for _, c := range []struct{ proto, text, want string }{
-		{"tcp", head + "   0: 0100007F:1F90 00000000:0000 0A 0\n   1: 0100007F:1F91 0100007F:0001 01 0\n", "127.0.0.1:8080"},
-		{"tcp", head + "   0: 00000000000000000000000000000000:0050 0:0 0A 0\n", "[::]:80"},
-		{"tcp", head + "   0: 0000000000000000FFFF00000100007F:0050 0:0 0A 0\n", "127.0.0.1:80"},
-		{"udp", head + "   0: 00000000:0035 0:0 07 0\n", "0.0.0.0:53"},
+func TestListenersAreTheSocketsThatWait(t *testing.T) {
+	read := func(table, local, state string) ([]Listener, error) {
+		const head = "  sl  local_address rem_address   st\n"
+		line := "   0: " + local + " 00000000:0000 " + state + " 00000000:00000000 00:00000000 00000000 0 0 1 2 0 0\n"
+		dir := t.TempDir()
+		if err := os.CopyFS(dir, fstest.MapFS{"net/" + table: {Data: []byte(head + line)}}); err != nil {
+			t.Fatal(err)
+		}
+		return listeners(dir)
+	}
+	for _, c := range []struct{ table, local, state, want string }{
+		{"tcp", "0100007F:1F90", "0A", "[{tcp 127.0.0.1:8080}]"},
+		{"tcp", "0100007F:1F91", "01", "[]"},
+		{"tcp6", "00000000000000000000000000000000:0050", "0A", "[{tcp [::]:80}]"},
+		{"tcp6", "0000000000000000FFFF00000100007F:0050", "0A", "[{tcp 127.0.0.1:80}]"},
+		{"udp", "00000000:0035", "07", "[{udp 0.0.0.0:53}]"},
 	} {
-		list, err := parseSockets(strings.NewReader(c.text), c.proto)
-		if err != nil || len(list) != 1 || list[0].At.String() != c.want || list[0].Proto != c.proto {
+		list, err := read(c.table, c.local, c.state)
+		if err != nil || fmt.Sprint(list) != c.want {
 			t.Errorf("%v, %v, want %s", list, err, c.want)
 		}
 	}
-	if _, err := parseSockets(strings.NewReader(head+" 0: 01:xx 0:0 0A 0\n"), "tcp"); err == nil {
+	if _, err := read("tcp", "01:xx", "0A"); err == nil {
 		t.Error("an unreadable address is accepted")
 	}
 }

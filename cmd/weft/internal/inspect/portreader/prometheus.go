@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/yamlsize"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -21,10 +22,8 @@ const (
 	labelPrefix = metaPrefix + "container_label_"
 	// defaultPort is the port that docker_sd gives a container without any.
 	defaultPort = 80
-	// maxExpandedSize limits a configuration whose YAML aliases are written out, in bytes. A node counts as nodeSize
-	// more than its text.
+	// maxExpandedSize limits a configuration whose YAML aliases are written out, in bytes.
 	maxExpandedSize = 1 << 20
-	nodeSize        = 32
 )
 
 var (
@@ -72,28 +71,13 @@ func parseScrapeJobs(text string) []scrapeJob {
 		Jobs []scrapeJob `yaml:"scrape_configs"`
 	}
 	var root yaml.Node
-	if yaml.Unmarshal([]byte(text), &root) != nil || spaceAfter(&root, maxExpandedSize) < 0 {
+	if yaml.Unmarshal([]byte(text), &root) != nil || yamlsize.Exceeds(&root, maxExpandedSize) {
 		return nil
 	}
 	if root.Decode(&config) != nil {
 		return nil
 	}
 	return config.Jobs
-}
-
-// spaceAfter subtracts the expanded size of a node from space. It stops once the result is negative.
-func spaceAfter(n *yaml.Node, space int) int {
-	if n.Alias != nil {
-		n = n.Alias
-	}
-	space -= nodeSize + len(n.Value)
-	for _, child := range n.Content {
-		if space < 0 {
-			break
-		}
-		space = spaceAfter(child, space)
-	}
-	return space
 }
 
 // needsPorts reports whether the job loses a target if Docker does not know the container's ports.

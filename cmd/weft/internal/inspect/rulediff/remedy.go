@@ -1,14 +1,13 @@
 package rulediff
 
 import (
-	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/weftnet/weft/internal/iptrule"
 	"github.com/weftnet/weft/internal/plugin"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // remedy returns a command that gives a rule the effect which it has with Docker, and what that command does. If there
@@ -262,16 +261,17 @@ func forwardedConnections(x finding) (options []string) {
 	return options
 }
 
-// plainWord matches the words that a shell takes as they are, and that do not look like the end of a clause.
-var plainWord = regexp.MustCompile(`^([\w@%+=:,./-]*[\w@%+=/-]|!)$`)
-
 // shellLine quotes the words of a command.
 func shellLine(words ...string) string {
 	quoted := make([]string, len(words))
 	for i, word := range words {
-		quoted[i] = word
-		if !plainWord.MatchString(word) {
-			quoted[i] = fmt.Sprintf("'%s'", strings.ReplaceAll(word, "'", `'\''`))
+		switch {
+		case word == "!": // Alone, it means nothing to a shell.
+			quoted[i] = word
+		case strings.TrimRight(word, ":,.") != word: // It would look like the end of a clause.
+			quoted[i] = remedy.Quoted(word)
+		default:
+			quoted[i] = remedy.ShellWord(word)
 		}
 	}
 	return strings.Join(quoted, " ")

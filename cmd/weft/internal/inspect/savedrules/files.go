@@ -4,7 +4,6 @@ package savedrules
 
 import (
 	"cmp"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/input"
 )
 
 // usualFiles has patterns for the files in which distributions and their guides keep the output of nft list ruleset.
@@ -58,7 +58,7 @@ func Find(root string) (files []File) {
 	for _, pattern := range usualFiles {
 		paths, _ := filepath.Glob(filepath.Join(root, pattern)) // Glob fails only for a malformed pattern
 		for _, path := range paths {
-			text, err := os.ReadFile(path)
+			text, err := input.ReadBytes(path, input.MaxDataSize)
 			if err != nil {
 				continue
 			}

@@ -8,14 +8,15 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/internal/dockerversion"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
 // interfaceChanges predicts the interfaces that lose their names. Docker before 29.8 takes only a prefix from a plugin.
 //
 // Upstream: Docker 28.0.0, 29.7.2: daemon/libnetwork/drivers/remote/driver.go, Join; fixed by moby/moby#52866.
-func (sc Scope) interfaceChanges(before, after Networks, dockerVersion []int) ([]Change, error) {
-	if slices.Compare(dockerVersion, []int{29, 8}) >= 0 {
+func (sc Scope) interfaceChanges(before, after Networks, docker dockerversion.Version) ([]Change, error) {
+	if docker.AtLeast(29, 8, 0) {
 		return nil, nil
 	}
 	return sc.numberedInterfaces(before, after)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/weftnet/weft/internal/dockerversion"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -27,18 +28,18 @@ func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Co
 		if b.Replicas == nil {
 			b.Replicas = sc.observe(ctx, containers, before)
 		}
-		major, minor := sc.dockerVersion(ctx)
-		names, err := sc.interfaceChanges(before, after, []int{major, minor})
+		version := sc.dockerVersion(ctx)
+		names, err := sc.interfaceChanges(before, after, version)
 		if err != nil {
 			return p, err
 		}
-		effects := sc.ruleEffects(containers, before, after, major)
+		effects := sc.ruleEffects(containers, before, after, version.Major)
 		explained = effects.explained
 		p.Changes = slices.Concat(sc.networkChanges(before, after), sc.mtuChanges(ctx, before, after), names,
 			sc.predictPorts(*b, containers, after), p.Changes,
 			effects.changes, sc.engineChanges(containers, before, after), sc.renumberings(containers, before, after),
 			sc.zoneChanges(before, after))
-		p.Notes = append(sc.unknownPorts(before, after, major), effects.notes...)
+		p.Notes = append(sc.unknownPorts(before, after, version.Major), effects.notes...)
 	}
 	p.Changes = append(p.Changes, sc.hostRouteChanges(ctx, b, containers, before, after)...)
 	for _, c := range p.Changes {
@@ -70,9 +71,10 @@ func (sc Scope) unreadRules(before, after Networks) []string {
 }
 
 // dockerVersion returns the engine's version. An unknown one is 0.0, which gets the warnings for old versions.
-func (sc Scope) dockerVersion(ctx context.Context) (major, minor int) {
-	if info, err := sc.Docker.Info(ctx); err == nil {
-		_, _ = fmt.Sscanf(info.ServerVersion, "%d.%d", &major, &minor)
+func (sc Scope) dockerVersion(ctx context.Context) dockerversion.Version {
+	info, err := sc.Docker.Info(ctx)
+	if err != nil {
+		return dockerversion.Version{}
 	}
-	return major, minor
+	return dockerversion.Parse(info.ServerVersion)
 }

@@ -44,8 +44,8 @@ func CheckIntact(path string) error {
 	if info, _ := os.Lstat(backup); info == nil || !info.Mode().IsRegular() {
 		return nil
 	}
-	earlier, backupErr := os.ReadFile(backup)
-	present, fileErr := os.ReadFile(path)
+	earlier, backupErr := safefile.ReadRegular(backup, MaxSize)
+	present, fileErr := safefile.ReadRegular(path, MaxSize)
 	if backupErr == nil && fileErr == nil && bytes.Equal(earlier, present) {
 		return nil
 	}

@@ -1,12 +1,18 @@
 package composefile
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/yamlsize"
+	"github.com/weftnet/weft/internal/safefile"
 )
 
 // MaxSize limits each file of a project, in bytes. Compose takes seconds for a megabyte, and a move runs it many times.
@@ -15,10 +21,25 @@ const MaxSize = 4 << 20
 // ErrTooLarge means that a file exceeds MaxSize.
 var ErrTooLarge = fmt.Errorf("larger than %d MiB, weft's limit for a file of a Compose project; shorten it, or split the project", MaxSize>>20)
 
-// CheckSize returns an error if one of the files exceeds MaxSize. It ignores those that it cannot find.
+// maxExpandedSize limits a Compose file whose aliases are written out, as yamlsize counts it.
+const maxExpandedSize = 8 * MaxSize
+
+var (
+	errDevice  = errors.New("a device, and not a regular file; name a file of the Compose project")
+	errAliases = errors.New("too large once its YAML aliases are written out; nest fewer aliases, or split the project")
+)
+
+// CheckSize returns an error if one of the files exceeds MaxSize, or is a device, which may have no end. It ignores
+// those that it cannot find.
 func CheckSize(paths ...string) error {
+	null, _ := os.Stat(os.DevNull) // People name it for an empty file.
 	for _, path := range paths {
-		if info, err := os.Stat(path); err == nil && info.Size() > MaxSize {
+		info, _ := os.Stat(path)
+		switch {
+		case info == nil, os.SameFile(info, null):
+		case info.Mode()&fs.ModeDevice != 0:
+			return fmt.Errorf("%s: %w", path, errDevice)
+		case info.Size() > MaxSize:
 			return fmt.Errorf("%s: %w", path, ErrTooLarge)
 		}
 	}
@@ -26,7 +47,7 @@ func CheckSize(paths ...string) error {
 }
 
 // CheckSizeWithReferences is like CheckSize for Compose files and for those that they include or extend, unless a
-// variable names them. dir is the project's directory.
+// variable names them. It limits what their aliases stand for too. dir is the project's directory.
 func CheckSizeWithReferences(dir string, paths []string) error {
 	var visited visitedFiles
 	for _, path := range paths {
@@ -41,16 +62,19 @@ func CheckSizeWithReferences(dir string, paths []string) error {
 type visitedFiles []os.FileInfo
 
 func (v *visitedFiles) checkSize(dir, path string) error {
+	if err := CheckSize(path); err != nil {
+		return err
+	}
 	info, _ := os.Stat(path) // Compose reports a file that it cannot read.
 	same := func(other os.FileInfo) bool { return os.SameFile(info, other) }
 	if info == nil || !info.Mode().IsRegular() || slices.ContainsFunc(*v, same) {
 		return nil
 	}
 	*v = append(*v, info)
-	if err := CheckSize(path); err != nil {
-		return err
+	text, _ := safefile.ReadRegular(path, MaxSize)
+	if expandsTooFar(text) {
+		return fmt.Errorf("%s: %w", path, errAliases)
 	}
-	text, _ := os.ReadFile(path)
 	for _, next := range references(text) {
 		if !filepath.IsAbs(next) {
 			next = filepath.Join(dir, next)
@@ -60,6 +84,20 @@ func (v *visitedFiles) checkSize(dir, path string) error {
 		}
 	}
 	return nil
+}
+
+// expandsTooFar reports whether a document of the text exceeds maxExpandedSize. Compose reports errors of syntax.
+func expandsTooFar(text []byte) bool {
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	for {
+		var document yaml.Node
+		if decoder.Decode(&document) != nil {
+			return false
+		}
+		if yamlsize.Exceeds(&document, maxExpandedSize) {
+			return true
+		}
+	}
 }
 
 // references returns the paths under include and extends.

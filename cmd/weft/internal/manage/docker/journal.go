@@ -8,6 +8,7 @@ import (
 	"io/fs"
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/safefile"
 )
 
@@ -33,9 +34,12 @@ func (c *Client) LockJournal(dir string, busy error) (safefile.Lock, error) {
 
 // ReadJournal decodes the journal at path, if there is one. remedy tells the user what to do if it is damaged.
 func ReadJournal(path string, journal any, remedy string) (found bool, err error) {
-	data, err := safefile.ReadRegular(path)
+	data, err := safefile.ReadRegular(path, input.MaxDataSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
+	}
+	if tooLarge, ok := errors.AsType[input.TooLargeError](err); ok {
+		return false, fmt.Errorf("%s: %w: it is larger than %d MiB; %s", path, ErrDamagedJournal, tooLarge.Limit>>20, remedy)
 	}
 	if err != nil {
 		return false, err

@@ -114,13 +114,9 @@ func (h Host) Send(ctx context.Context, domains []string) (file string, err erro
 
 // choose returns the resolver service that the host's programs query.
 func (h Host) choose(ctx context.Context, domains []string) (string, error) {
-	conf, _ := os.ReadFile(filepath.Join(h.Root, "/etc/resolv.conf")) // without the file, programs query 127.0.0.1
-	first := "127.0.0.1"
-	for line := range strings.Lines(string(conf)) {
-		if f := strings.Fields(line); len(f) > 1 && f[0] == "nameserver" {
-			first = f[1]
-			break
-		}
+	first := "127.0.0.1" // Programs query it if the file names no server.
+	if servers := resolver.ServersIn(filepath.Join(h.Root, "/etc/resolv.conf")); len(servers) > 0 {
+		first = servers[0]
 	}
 	_, managed := h.managedDnsmasq()
 	if managed == first {

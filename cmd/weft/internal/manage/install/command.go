@@ -137,17 +137,7 @@ func writeProgram(path string, content []byte) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(dir, ".weft")
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(f.Name()) }() // The temporary file still exists only after an error.
-	_, err = f.Write(content)
-	err = errors.Join(err, f.Chmod(0o755), f.Sync(), f.Close())
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
+	if err := safefile.Write(path, content, 0o755); err != nil {
 		return err
 	}
 	return safefile.SyncFileSystem(dir) // The directory may be new too.

@@ -17,7 +17,7 @@ import (
 func ParseToken(data []byte) (overlay.JoinConfig, error) {
 	text, err := input.Text(data)
 	if err != nil {
-		return overlay.JoinConfig{}, errNoToken
+		return overlay.JoinConfig{}, fmt.Errorf("read the token: %w", err)
 	}
 	var tokens []overlay.JoinConfig
 	for line := range strings.Lines(string(text)) {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/internal/dockerversion"
 )
 
 // Grants returns the values of allowed_addresses that the services need on weft. The user has to agree to them.
@@ -126,7 +127,5 @@ func (s service) endpointOptions(key string) map[string]string {
 
 // lacksEndpointOptions reports whether Compose is too old for driver_opts in a service's network.
 func (c compose) lacksEndpointOptions() bool {
-	var major, minor, patch int
-	_, err := fmt.Sscanf(strings.TrimPrefix(c.version, "v"), "%d.%d.%d", &major, &minor, &patch)
-	return err == nil && slices.Compare([]int{major, minor, patch}, []int{2, 27, 1}) < 0
+	return dockerversion.Parse(c.version).KnownBefore(2, 27, 1)
 }

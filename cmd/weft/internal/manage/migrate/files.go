@@ -193,7 +193,7 @@ func readFile(path string) (string, error) {
 	if err := composefile.CheckSize(path); err != nil {
 		return "", err
 	}
-	data, err := safefile.ReadRegular(path)
+	data, err := safefile.ReadRegular(path, composefile.MaxSize)
 	return string(data), err
 }
 

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -31,5 +32,34 @@ func TestLargeFilesAreRefusedBeforeComposeRuns(t *testing.T) {
 				t.Errorf("%s: got %v", name, err)
 			}
 		}
+	}
+}
+
+func TestEndlessFilesAreRefusedBeforeComposeRuns(t *testing.T) {
+	bomb := "x-0: &a0 [a, b]\n"
+	for i := range 40 {
+		bomb += fmt.Sprintf("x-%d: &a%[1]d [*a%d, *a%[2]d]\n", i+1, i)
+	}
+	const aliases, device = "too large once its YAML aliases are written out", "/dev/zero: a device"
+	for name, c := range map[string]struct {
+		files    texts
+		envFiles []string
+		want     string
+	}{
+		"alias bomb":          {texts{"compose.yaml": bomb}, nil, "compose.yaml: " + aliases},
+		"in a later document": {texts{"compose.yaml": "name: shop\n---\n" + bomb}, nil, "compose.yaml: " + aliases},
+		"in an included file": {texts{"compose.yaml": "include: [db.yaml]\n", "db.yaml": bomb}, nil, "db.yaml: " + aliases},
+		"alias of itself":     {texts{"compose.yaml": "x-a: &a [*a]\n"}, nil, "compose.yaml: " + aliases},
+		"device as env file":  {texts{"compose.yaml": ""}, []string{"/dev/zero"}, device},
+		"included device":     {texts{"compose.yaml": "include: [/dev/zero]\n"}, nil, device},
+	} {
+		enterProject(t, c.files)
+		_, err := NewPlan(t.Context(), Options{EnvFiles: c.envFiles, Env: func(string) string { return "" }})
+		if err == nil || !strings.HasPrefix(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %s", name, err, c.want)
+		}
+	}
+	if err := composefile.CheckSize(os.DevNull); err != nil {
+		t.Errorf("the usual name of an empty env file: %v", err)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/weftnet/weft/internal/dockerversion"
 )
 
 // changesNetwork matches a clause of advice whose flags are for the network in question. Other flags are for another
@@ -71,7 +73,7 @@ const saveFilesExcept = "save what you need (recreating deletes the containers' 
 // RecreateAdvice says how to apply a change of a network. It avoids down, which detaches anonymous
 // volumes, if Compose is known to replace a changed network by itself.
 func RecreateAdvice(version string) string {
-	if atLeast(version, 2, 40, 0) {
+	if dockerversion.Parse(version).AtLeast(2, 40, 0) {
 		return SaveFiles + ", then run docker compose up -d --force-recreate"
 	}
 	return fmt.Sprintf("%snamed volumes), then run %s down && %[2]s up -d", saveFilesExcept, Program(version))

@@ -9,7 +9,7 @@ import (
 	"io"
 	"os"
 
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 )
 
 // defaultWidth applies to a terminal that does not know its size, such as a serial console.
@@ -21,9 +21,9 @@ func Width(w io.Writer) int {
 	if !ok {
 		return 0
 	}
-	size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ)
+	columns, _, err := term.GetSize(int(f.Fd()))
 	if err != nil {
 		return 0
 	}
-	return cmp.Or(int(size.Col), defaultWidth)
+	return cmp.Or(columns, defaultWidth)
 }
