@@ -46,6 +46,41 @@ linters:
             - {pkg: github.com/weftnet/weft/e2e, desc: internal/ imports nothing above it}
             - {pkg: github.com/weftnet/weft/ipam, desc: internal/ imports nothing above it}
             - {pkg: github.com/weftnet/weft/overlay, desc: internal/ imports nothing above it}
+        floor-manage:
+          list-mode: lax
+          files: ["**/cmd/weft/internal/manage/**"]
+          deny:
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/doctor, desc: &floors "a folder imports only those below it: doctor, manage, inspect, daemon, report, steps"}
+        floor-inspect:
+          list-mode: lax
+          files: ["**/cmd/weft/internal/inspect/**"]
+          deny:
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/doctor, desc: *floors}
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/manage, desc: *floors}
+        floor-daemon:
+          list-mode: lax
+          files: ["**/cmd/weft/internal/daemon/**"]
+          deny:
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/doctor, desc: *floors}
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/manage, desc: *floors}
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/inspect, desc: *floors}
+        floor-report:
+          list-mode: lax
+          files: ["**/cmd/weft/internal/report/**"]
+          deny:
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/doctor, desc: *floors}
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/manage, desc: *floors}
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/inspect, desc: *floors}
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/daemon, desc: *floors}
+        floor-steps:
+          list-mode: lax
+          files: ["**/cmd/weft/internal/steps/**"]
+          deny:
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/doctor, desc: *floors}
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/manage, desc: *floors}
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/inspect, desc: *floors}
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/daemon, desc: *floors}
+            - {pkg: github.com/weftnet/weft/cmd/weft/internal/report, desc: *floors}
         kernel-libraries:
           list-mode: lax
           files:
@@ -84,6 +119,7 @@ linters:
             - "!**/cmd/weft/*.go"
             - "!**/cmd/weft/internal/doctor/**"
             - "!**/cmd/weft/internal/inspect/hostinfo/**"
+            - "!**/cmd/weft/internal/inspect/rulediff/lan_clients.go"
             - "!**/cmd/weft/internal/manage/create/**"
             - "!**/cmd/weft/internal/manage/upgradenotes/**"
           deny:
@@ -97,9 +133,24 @@ linters:
             - {pkg: github.com/weftnet/weft/internal/store, desc: the plugin's records are its own}
         no-kernel-in-driver:
           list-mode: lax
-          files: ["**/driver/**", "**/overlay/*.go", "**/overlay/internal/**", "**/internal/datapath/*.go", "!$test"]
+          files: ["**/driver/**", "!**/driver/proxy/**", "**/overlay/*.go", "**/overlay/internal/**", "**/internal/datapath/*.go", "!$test"]
           deny:
             - {pkg: github.com/weftnet/weft/internal/kernel, desc: networks are values; cmd gives the driver what makes the kernel equal to them}
+        proxy-sockets:
+          list-mode: lax
+          files: ["**/driver/proxy/**", "!$test"]
+          allow:
+            - github.com/weftnet/weft/internal/kernel/multicast
+            - github.com/weftnet/weft/internal/kernel/origdst
+            - github.com/weftnet/weft/internal/kernel/ports
+          deny:
+            - {pkg: github.com/weftnet/weft/internal/kernel, desc: the servers for containers open sockets and change nothing else}
+            - {pkg: github.com/weftnet/weft/driver$, desc: the servers for containers know records; the driver calls them}
+        driver-without-proxy:
+          list-mode: lax
+          files: ["**/driver/**", "!**/driver/proxy/**", "!$test"]
+          deny:
+            - {pkg: github.com/weftnet/weft/driver/proxy, desc: the daemon gives the driver its servers}
         cluster-table:
           list-mode: lax
           files: ["**/internal/cluster/*.go", "!$test"]
@@ -175,7 +226,8 @@ linters:
           files:
             - "$all"
             - "!**/cmd/weft/*.go"
-            - "!**/cmd/weft/internal/daemon/**"
+            - "!**/cmd/weft/internal/daemon/*.go"
+            - "!**/cmd/weft/internal/daemon/restore/**"
             - "!**/cmd/weft/internal/doctor/**"
             - "!**/cmd/weft/internal/inspect/enginedefaults/**"
             - "!**/cmd/weft/internal/inspect/explain/**"
@@ -225,7 +277,7 @@ linters:
             - {pkg: github.com/weftnet/weft/internal, desc: "these are pure: maps in, maps out"}
         ipam-packages:
           list-mode: lax
-          files: ["**/ipam/*/*.go"]
+          files: ["**/ipam/*/**"]
           deny:
             - {pkg: github.com/weftnet/weft/ipam$, desc: ipam imports its sub-packages and not the other way round}
         dhcp-only-in-leases:
@@ -267,7 +319,7 @@ linters:
             - {pkg: github.com/weftnet/weft/driver$, desc: overlay knows records and modes; the driver calls it}
         ipam-without-driver:
           list-mode: lax
-          files: ["**/ipam/*.go", "**/ipam/*/*.go"]
+          files: ["**/ipam/**"]
           deny:
             - {pkg: github.com/weftnet/weft/driver, desc: driver and ipam do not know each other}
             - {pkg: github.com/weftnet/weft/internal/datapath, desc: ipam is told what the host uses}
@@ -286,7 +338,7 @@ linters:
         - {pattern: '^netlink\.(Link|Addr|Route|Neigh|Rule|Bridge).*(Add|Del|List|ByName|ByIndex|Set.*)$', pkg: '^github.com/vishvananda/netlink$', msg: use a handle; dumps go through the one retrying wrapper}
   exclusions:
     rules:
-      - path: (_test\.go|^cmd/weft/[^/]+$|^cmd/weft/internal/daemon/|^contrib/weft-ipam/main\.go|^e2e/)
+      - path: (_test\.go|^cmd/weft/[^/]+$|^cmd/weft/internal/daemon/[^/]+$|^contrib/weft-ipam/main\.go|^e2e/)
         linters: [forbidigo]
         text: (os\.|context\.|time\.Sleep|fmt\.Print|net\.|netlink\.)
       - path: ^internal/(testutil|store/etcdtest|dhcp/dhcptest)/

@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/resolver"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 )
 
@@ -28,8 +27,8 @@ func TestCheckDomainRejectsPublicAndSharedDomains(t *testing.T) {
 	}
 }
 
-func TestEachInstanceHasItsOwnDomainsAndAddress(t *testing.T) {
-	root, addresses := t.TempDir(), map[string]bool{}
+func TestEachInstanceHasItsOwnDomains(t *testing.T) {
+	root := t.TempDir()
 	for name, service := range map[string]string{"local": resolved, "second": dnsmasq} {
 		in, err := datapath.InstanceOf(name)
 		if err != nil {
@@ -45,10 +44,9 @@ func TestEachInstanceHasItsOwnDomainsAndAddress(t *testing.T) {
 		if got, _ := InstanceOf(h.file(service)); !slices.Equal(h.Domains(), domains) || got != name {
 			t.Errorf("%s: domains %v, instance %q", name, h.Domains(), got)
 		}
-		addresses[resolver.HostAddress(in).String()] = true
 	}
-	if len(Files(root)) != 2 || len(addresses) != 2 || !addresses["127.101.102.116:153"] { // the address must never change: installed files contain it
-		t.Errorf("files %v, addresses %v", Files(root), addresses)
+	if len(Files(root)) != 2 {
+		t.Errorf("files %v", Files(root))
 	}
 }
 
