@@ -20,8 +20,8 @@ func (p *Plan) recordOthers(ctx context.Context) (err error) {
 	return err
 }
 
-// restoreDependents returns the step of a rollback that starts the dependents once the project runs again.
-func (p *Plan) restoreDependents(runner steps.Runner) steps.Step {
+// restartDependents returns the step of a rollback that starts the dependents once the project runs again.
+func (p *Plan) restartDependents(runner steps.Runner) steps.Step {
 	await := func(ctx context.Context) error {
 		p.watch.NewRecovery(runner).Await(ctx, compare.ProbeInterval, p.options.Wait)
 		return nil // The last line names those that stay down.

@@ -140,7 +140,7 @@ func (p *Plan) conclusion() []string {
 			lines = append(lines, "From now on, leave "+p.files.override+" out of -f and COMPOSE_FILE.")
 		}
 		lines = append(lines, p.stoppedNote()...)
-		lines = append(lines, p.stopped.LeftRulesNote(p.options.Sudo)...)
+		lines = append(lines, p.stoppedPlugins.LeftRulesNote(p.options.Sudo)...)
 		if len(p.containers) == 0 {
 			return append(lines, "Next: "+p.upCommand())
 		}

@@ -21,8 +21,8 @@ var (
 	defaultOverrides = []string{"compose.override.yml", "compose.override.yaml", "docker-compose.override.yml", "docker-compose.override.yaml"}
 )
 
-// layout says which files a project has, and how Compose gets to read the override.
-type layout struct {
+// projectFiles says which files a project has, and how Compose gets to read the override.
+type projectFiles struct {
 	base     []string // the user's files
 	override string   // weft's file, which may not exist
 	text     string   // the content of the override, or "" if it does not exist
@@ -34,14 +34,14 @@ type layout struct {
 	listEdited bool   // whether weft's line in dotEnv yields other files than base and override
 }
 
-func (l layout) dir() string            { return filepath.Dir(l.base[0]) }
-func (l layout) withOverride() []string { return append(slices.Clone(l.base), l.override) }
+func (f projectFiles) dir() string            { return filepath.Dir(f.base[0]) }
+func (f projectFiles) withOverride() []string { return append(slices.Clone(f.base), f.override) }
 
 // workingDir returns the directory that gives the project its name, its .env and its relative paths.
-func (l layout) workingDir() string { return cmp.Or(l.projectDir, l.dir()) }
+func (f projectFiles) workingDir() string { return cmp.Or(f.projectDir, f.dir()) }
 
 // findFiles finds the files of the project, and chooses the name of the override.
-func findFiles(o Options) (layout, error) {
+func findFiles(o Options) (projectFiles, error) {
 	start := cmp.Or(o.ProjectDir, ".")
 	separator := cmp.Or(o.variable(start, "COMPOSE_PATH_SEPARATOR"), ":")
 	files := o.Files
@@ -52,72 +52,72 @@ func findFiles(o Options) (layout, error) {
 	if !listed {
 		files = searchUpwards(start)
 	}
-	l := layout{projectDir: o.ProjectDir}
+	f := projectFiles{projectDir: o.ProjectDir}
 	if err := composefile.CheckSize(slices.Concat(files, o.envFiles())...); err != nil {
-		return l, err
+		return f, err
 	}
 	for _, file := range files {
 		text, err := readFile(file)
 		if err != nil {
-			return l, fmt.Errorf("%w; name the project's files with -f", err)
+			return f, fmt.Errorf("%w; name the project's files with -f", err)
 		}
 		if !isOverride(text) {
-			l.base = append(l.base, file)
+			f.base = append(f.base, file)
 		}
 	}
-	if len(l.base) == 0 {
-		return l, errors.New("no Compose file in this directory or above; go to the project's directory, or name its file with -f")
+	if len(f.base) == 0 {
+		return f, errors.New("no Compose file in this directory or above; go to the project's directory, or name its file with -f")
 	}
 
-	automatic := (!listed || len(o.Files) > 0) && l.takesDefaultOverride()
+	automatic := (!listed || len(o.Files) > 0) && f.takesDefaultOverride()
 	if automatic {
-		l.override = cmp.Or(firstExisting(l.dir(), defaultOverrides), withInfix(l.base[0], ".override"))
+		f.override = cmp.Or(firstExisting(f.dir(), defaultOverrides), withInfix(f.base[0], ".override"))
 	} else {
-		l.override = withInfix(l.base[0], ".weft")
-		for slices.Contains(baseNames(l.base), filepath.Base(l.override)) { // --undo leaves an edited override to the user.
-			l.override = withInfix(l.override, ".weft")
+		f.override = withInfix(f.base[0], ".weft")
+		for slices.Contains(baseNames(f.base), filepath.Base(f.override)) { // --undo leaves an edited override to the user.
+			f.override = withInfix(f.override, ".weft")
 		}
 	}
 	for _, file := range files {
-		if !slices.Contains(l.base, file) {
-			l.override = file
+		if !slices.Contains(f.base, file) {
+			f.override = file
 		}
 	}
-	l.dotEnv = filepath.Join(l.workingDir(), ".env")
+	f.dotEnv = filepath.Join(f.workingDir(), ".env")
 	switch {
 	case len(o.Files) > 0 || !automatic && (len(o.envFiles()) > 0 || o.ProjectDir != ""):
-		l.reminder = "give Compose these files: " + steps.Line("-f", repeatFlag("-f", l.withOverride())[1:]...)
+		f.reminder = "give Compose these files: " + steps.Line("-f", repeatFlag("-f", f.withOverride())[1:]...)
 	case o.Env("COMPOSE_FILE") != "":
-		l.reminder = "run Compose after: " + steps.Line("export", "COMPOSE_FILE="+strings.Join(l.withOverride(), separator))
+		f.reminder = "run Compose after: " + steps.Line("export", "COMPOSE_FILE="+strings.Join(f.withOverride(), separator))
 	case listed:
-		l.dotEnv = ".env"
+		f.dotEnv = ".env"
 		added := o.addedFiles(".", separator)
 		if at := slices.IndexFunc(added, isOverrideFile); at >= 0 { // The user may have changed the first file since.
-			l.override = added[at]
+			f.override = added[at]
 		}
-		l.list = extendingList(searchUpwards("."), l.override, separator)
-		l.listEdited = listDiffers(added, l.withOverride())
+		f.list = extendingList(searchUpwards("."), f.override, separator)
+		f.listEdited = listDiffers(added, f.withOverride())
 	case !automatic:
-		names := baseNames(l.withOverride())
-		l.list = literalList(names, separator)
-		l.listEdited = listDiffers(o.addedFiles(l.dir(), separator), names)
+		names := baseNames(f.withOverride())
+		f.list = literalList(names, separator)
+		f.listEdited = listDiffers(o.addedFiles(f.dir(), separator), names)
 	}
 	if o.Undo && len(o.Files) > 0 {
-		l.dotEnv = cmp.Or(o.dotEnvListing(l.override, separator), l.dotEnv)
+		f.dotEnv = cmp.Or(o.dotEnvListing(f.override, separator), f.dotEnv)
 	}
-	if l.list != "" && !o.Undo && o.listIsShadowed(l.dotEnv) {
-		return l, fmt.Errorf("%s: a later COMPOSE_FILE hides the line that weft added; move yours above weft's comment, and try again", l.dotEnv)
+	if f.list != "" && !o.Undo && o.listIsShadowed(f.dotEnv) {
+		return f, fmt.Errorf("%s: a later COMPOSE_FILE hides the line that weft added; move yours above weft's comment, and try again", f.dotEnv)
 	}
 
 	var err error
-	l.text, err = readFile(l.override)
+	f.text, err = readFile(f.override)
 	if errors.Is(err, fs.ErrNotExist) {
-		return l, nil
+		return f, nil
 	}
-	if err == nil && !isOverride(l.text) {
-		err = fmt.Errorf("%s: weft needs this name, but did not write the file; rename it", l.override)
+	if err == nil && !isOverride(f.text) {
+		err = fmt.Errorf("%s: weft needs this name, but did not write the file; rename it", f.override)
 	}
-	return l, err
+	return f, err
 }
 
 // listDiffers reports whether weft's line in .env exists, and yields other files than it should.
@@ -131,11 +131,11 @@ func isOverrideFile(path string) bool {
 }
 
 // takesDefaultOverride reports whether weft's override can have a name that Compose finds by itself.
-func (l layout) takesDefaultOverride() bool {
-	if len(l.base) > 1 || filepath.Clean(l.base[0]) != firstExisting(l.dir(), defaultFiles) || exists(withInfix(l.base[0], ".weft")) {
+func (f projectFiles) takesDefaultOverride() bool {
+	if len(f.base) > 1 || filepath.Clean(f.base[0]) != firstExisting(f.dir(), defaultFiles) || exists(withInfix(f.base[0], ".weft")) {
 		return false
 	}
-	present := firstExisting(l.dir(), defaultOverrides)
+	present := firstExisting(f.dir(), defaultOverrides)
 	return present == "" || isOverrideFile(present)
 }
 

@@ -11,7 +11,7 @@ import (
 // inPlaceSteps returns the steps of --in-place. An override of weft goes last, because the project may run with it.
 func (p *Plan) inPlaceSteps(verify func(context.Context) error) []steps.Step {
 	from, to := p.compose.withFiles(p.filesBefore()), p.compose.withFiles(p.files.base)
-	list := append(p.withEdits(p.move(from, to)), p.verifySteps(verify)...)
+	list := append(p.withEdits(p.moveSteps(from, to)), p.verifySteps(verify)...)
 	if p.hasList {
 		list = append(list, p.removeListUndoably())
 	}

@@ -21,7 +21,7 @@ func TestSecretGetsItsValueFromEnvFilesOfIncludedProject(t *testing.T) {
 			"db/.env": "WEFT_TEST_SECRET=beside", "far/.env": "WEFT_TEST_SECRET=far",
 			"a.env": "WEFT_TEST_SECRET=a", "b.env": "WEFT_TEST_SECRET=${WEFT_TEST_SECRET}b",
 		})
-		p := Plan{options: Options{Env: noEnv}, files: layout{base: []string{"compose.yaml"}}}
+		p := Plan{options: Options{Env: noEnv}, files: projectFiles{base: []string{"compose.yaml"}}}
 		got, _ := p.variableOf(serviceFile{fileSource: fileSource{Environment: "WEFT_TEST_SECRET"}, kind: "secret", name: "password"})
 		if got != want {
 			t.Errorf("%q: got %q, want %q", project, got, want)

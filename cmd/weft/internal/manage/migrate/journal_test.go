@@ -11,7 +11,7 @@ func TestJournalRestoresWhatAKilledRunKnew(t *testing.T) {
 		{"replica":"db-1","healthy":true},{"replica":"db-1","name":"web"},{"replica":"db-1","port":"[::1]:80"},
 		{"replica":"db-1","port":"[::1]:81"},{"replica":"gone-1"}],
 		"mounts":{"db-1":[{"Type":"volume","Name":"abc","Destination":"/data"}]}}`})
-	p := Plan{files: layout{base: []string{"compose.yaml"}}, config: mustConfig(t, "{name: shop, services: {db: {}, idle: {}}}")}
+	p := Plan{files: projectFiles{base: []string{"compose.yaml"}}, config: mustConfig(t, "{name: shop, services: {db: {}, idle: {}}}")}
 	add := func(service, text string) {
 		c := mustContainer(t, text)
 		c.Service = service
@@ -47,7 +47,7 @@ func TestPredecessorOfStartedContainerIsTheDuplicate(t *testing.T) {
 
 func TestSecondRunIsLockedOut(t *testing.T) {
 	enterProject(t, nil)
-	first := Plan{files: layout{base: []string{"compose.yaml"}}}
+	first := Plan{files: projectFiles{base: []string{"compose.yaml"}}}
 	second := first
 	if err := first.lock(); err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ func (p *Plan) lock() error {
 
 // Close releases the plan's locks.
 func (p *Plan) Close() {
-	p.stopped.Unlock()
+	p.stoppedPlugins.Unlock()
 	for _, lock := range p.locks {
 		lock.Unlock()
 	}

@@ -1,6 +1,9 @@
 // Package migrate moves the networks of a Compose project from Docker's drivers to weft, and back. It writes an
 // override file or edits the user's own, and has Compose recreate the containers. It never removes a volume.
 //
+// It does not change the kernel itself: Compose has Docker create the networks, and Docker calls the plugin, as for any
+// other network. Package netmove moves a network that no project owns.
+//
 // Entry points: NewPlan, Plan.Describe, Plan.Run. NewPinPlan edits and recreates services for weft address pin.
 package migrate
 
@@ -53,7 +56,7 @@ func (o Options) pins() bool { return len(o.pinArgs) > 0 }
 // Plan is a change of a project that has passed all checks which need no downtime.
 type Plan struct {
 	options    Options
-	files      layout
+	files      projectFiles
 	userFiles  []userFile
 	locks      []safefile.Lock // of the project's directory
 	compose    compose
@@ -79,8 +82,8 @@ type Plan struct {
 	senders []compare.Sender
 	grants  []compare.Grant
 
-	stopped docker.StoppedPlugins
-	watch   dependents.Watch
+	stoppedPlugins docker.StoppedPlugins
+	watch          dependents.Watch
 }
 
 // NewPlan reads a project and its containers. It changes nothing, but locks the project until [Plan.Close].

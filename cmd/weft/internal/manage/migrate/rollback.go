@@ -88,8 +88,8 @@ func (p *Plan) noteIrreversible() {
 	}
 }
 
-// checkRestored returns an error if a rollback must not start the project.
-func (p *Plan) checkRestored(ctx context.Context) error {
+// checkBeforeRestart returns an error if a rollback must not start the project.
+func (p *Plan) checkBeforeRestart(ctx context.Context) error {
 	if err := p.checkVolumes(ctx); err != nil {
 		return err
 	}

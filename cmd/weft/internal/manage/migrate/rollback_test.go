@@ -38,7 +38,7 @@ func rollBack(t *testing.T, list ...steps.Step) error {
 func TestRollbackKeepsAnOverrideThatWasInUse(t *testing.T) {
 	for driver, want := range (texts{"weft": "[a b]", "bridge": "[a]"}) {
 		p := livePlan(t, plainProject+onWeft, nil)
-		p.files = layout{base: []string{"a"}, override: "b", text: withHeader(onWeft)}
+		p.files = projectFiles{base: []string{"a"}, override: "b", text: withHeader(onWeft)}
 		p.moving = []string{"shop_default"}
 		p.resumed = &journal{Baseline: compare.Baseline{Networks: compare.Networks{"shop_default": {ID: "1", Driver: driver}}}}
 		if got := fmt.Sprint(p.filesBefore()); got != want {
@@ -165,7 +165,7 @@ func TestKilledUndoOfEditedOverrideCanBeRepeated(t *testing.T) {
 func TestJournalIsPrivateAndKnowsCompletedJobs(t *testing.T) {
 	for state, want := range map[string]bool{"Status: exited": true, "Status: exited, ExitCode: 1": false} {
 		enterProject(t, nil)
-		p := Plan{files: layout{base: []string{"a.yml"}}, containers: []engine.Container{mustContainer(t, "State: {"+state+"}")}}
+		p := Plan{files: projectFiles{base: []string{"a.yml"}}, containers: []engine.Container{mustContainer(t, "State: {"+state+"}")}}
 		if err := errors.Join(p.writeJournal(nil), p.readJournal()); err != nil {
 			t.Fatal(err)
 		}

@@ -40,12 +40,12 @@ func (p *Plan) run(ctx context.Context, runner steps.Runner) (report []string, e
 	}
 	var list []steps.Step
 	if p.options.Undo {
-		list = p.stopped.EnabledDuring(append(p.withEdits(p.undoSteps()), p.handOverOverride()...))
+		list = p.stoppedPlugins.EnabledDuring(append(p.withEdits(p.undoSteps()), p.handOverOverride()...))
 	} else {
 		list = p.migrateSteps(verify)
 	}
 	if p.Recreates() {
-		list = slices.Insert(list, 0, onFailure(p.restoreDependents(runner)))
+		list = slices.Insert(list, 0, onFailure(p.restartDependents(runner)))
 	}
 	list = p.withJournal(probes, list)
 	if len(list) == 0 && p.options.Undo && p.config.looksMigrated() {
@@ -65,7 +65,7 @@ func (p *Plan) run(ctx context.Context, runner steps.Runner) (report []string, e
 	}
 	if p.options.Undo { // A failed probe must not keep anybody on weft.
 		if err := verify(ctx); err != nil {
-			return slices.Concat(p.result.Unannounced, p.stopped.LeftRulesNote(p.options.Sudo)), fmt.Errorf("the project uses Docker's drivers again, but %w", err)
+			return slices.Concat(p.result.Unannounced, p.stoppedPlugins.LeftRulesNote(p.options.Sudo)), fmt.Errorf("the project uses Docker's drivers again, but %w", err)
 		}
 	}
 	return append(scope.Summary(probes, p.result), p.conclusion()...), nil
@@ -104,7 +104,7 @@ func (p *Plan) migrateSteps(verify func(context.Context) error) (list []steps.St
 	if p.addsList() {
 		list = append(list, p.addList().UndoneBy(p.removeList()))
 	}
-	list = append(list, p.move(from, to)...)
+	list = append(list, p.moveSteps(from, to)...)
 	return append(list, p.verifySteps(verify)...)
 }
 
@@ -123,9 +123,9 @@ func (p *Plan) undoSteps() (list []steps.Step) {
 	}
 	to := p.compose.withFiles(p.files.base)
 	if p.files.text == "" {
-		return append(list, p.move(to, to)...)
+		return append(list, p.moveSteps(to, to)...)
 	}
-	list = append(list, p.move(p.compose.withFiles(p.files.withOverride()), to)...)
+	list = append(list, p.moveSteps(p.compose.withFiles(p.files.withOverride()), to)...)
 	return append(list, p.removeOverrideUndoably())
 }
 
@@ -166,9 +166,9 @@ func (p *Plan) removeListUndoably() steps.Step {
 	return p.removeList().UndoneBy(steps.Step{Line: "# restore " + path, Do: restore})
 }
 
-// move returns the steps that replace the networks. The stopped containers remain until Compose replaces them, because
-// it takes the anonymous volumes from them.
-func (p *Plan) move(from, to compose) []steps.Step {
+// moveSteps returns the steps that replace the networks. The stopped containers remain until Compose replaces them,
+// because it takes the anonymous volumes from them.
+func (p *Plan) moveSteps(from, to compose) []steps.Step {
 	if len(p.moving) == 0 {
 		return nil
 	}
@@ -176,7 +176,7 @@ func (p *Plan) move(from, to compose) []steps.Step {
 		return []steps.Step{p.removeNetworks()}
 	}
 	list := []steps.Step{
-		onFailure(guarded(p.checkRestored, p.restore(from))...),
+		onFailure(guarded(p.checkBeforeRestart, p.restartSteps(from))...),
 		onFailure(p.restoreForRules(!p.options.Undo)), // A stop already frees the dynamic addresses.
 		p.stop(from),
 		onFailure(p.unlessIntact(p.removeNetworks()), p.unlessIntact(p.recreate(from))),

@@ -29,9 +29,9 @@ func (p *Plan) start(c compose) []steps.Step {
 	return append([]steps.Step{p.up(c, slices.Concat(running, p.initJobs()))}, p.stopIdleReplicas()...)
 }
 
-// restore is the start of a rollback. A job that fails when it runs again must not keep the project down, so a second
-// attempt leaves the jobs out.
-func (p *Plan) restore(c compose) []steps.Step {
+// restartSteps returns the steps that start the project in a rollback. A job that fails when it runs again must not
+// keep the project down, so a second attempt leaves the jobs out.
+func (p *Plan) restartSteps(c compose) []steps.Step {
 	list := p.start(c)
 	if len(p.initJobs()) == 0 {
 		return list

@@ -31,7 +31,7 @@ func TestStartKeepsTheOrderOfCompose(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := Plan{files: layout{base: []string{"compose.yaml"}}, config: mustConfig(t, `
+			p := Plan{files: projectFiles{base: []string{"compose.yaml"}}, config: mustConfig(t, `
 services:
   app: {depends_on: {job: {condition: `+c.dependency+`}}}
   job: {profiles: [init], depends_on: {db: {condition: service_healthy}, first: {condition: service_completed_successfully}}}

@@ -12,10 +12,10 @@ func (p *Plan) findStoppedPlugins(ctx context.Context) error {
 		drivers[p.networks[name].Driver] = true
 	}
 	for _, driver := range sortedKeys(drivers) {
-		if err := p.stopped.Add(ctx, p.options.Docker, driver); err != nil {
+		if err := p.stoppedPlugins.Add(ctx, p.options.Docker, driver); err != nil {
 			return err
 		}
 	}
-	p.notes = append(p.notes, p.stopped.Notes...)
+	p.notes = append(p.notes, p.stoppedPlugins.Notes...)
 	return nil
 }

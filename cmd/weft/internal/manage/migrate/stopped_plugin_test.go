@@ -28,8 +28,8 @@ func TestUndoLocksDisabledPlugin(t *testing.T) {
 	}
 	second := first
 	defer second.Close()
-	if err := first.findStoppedPlugins(t.Context()); err != nil || len(first.stopped.Notes) != 1 {
-		t.Fatalf("got %v, %v; want one plugin", first.stopped.Notes, err)
+	if err := first.findStoppedPlugins(t.Context()); err != nil || len(first.stoppedPlugins.Notes) != 1 {
+		t.Fatalf("got %v, %v; want one plugin", first.stoppedPlugins.Notes, err)
 	}
 	if err := second.findStoppedPlugins(t.Context()); !strings.Contains(fmt.Sprint(err), "another weft command") {
 		t.Errorf("got %v, want a refusal", err)
