@@ -88,8 +88,8 @@ func (i *IPAM) releaseLeasesWithoutPoolLocked(ctx context.Context, k space.Pool)
 	}
 }
 
-// adoptClients notes the DHCP clients that an earlier release has used in a newly loaded pool. A lease in use overrides
-// the record of its name, because that release may have run since the record was written.
+// adoptClients notes the DHCP clients of a newly loaded pool that have no record. A lease in use overrides the record
+// of its name, because it shows which client the server knows.
 func (i *IPAM) adoptClients(p *pool) {
 	for _, b := range p.Bindings() {
 		if !i.clients.Stored(b.Name) {

@@ -20,8 +20,8 @@ import (
 type meta struct {
 	Host string `json:"host"`
 	Name string `json:"name"`
-	// Passes says that the host relays messages. Passes, Changes and Lines are always true, and are sent because members
-	// up to version 1.3.0 read them.
+	// Passes says that the host relays messages. Passes, Changes and Lines are always true, and are sent because a
+	// member of another version may require them.
 	Passes bool `json:"passes,omitempty"`
 	// Changes says that the host accepts deltas.
 	Changes bool `json:"changes,omitempty"`

@@ -87,9 +87,9 @@ var zoneSets = map[datapath.Set]datapath.Set{
 }
 
 // replacedZonesLocked returns the existing zones that are not in the argument need, but only for links that have zones
-// in need. Another release may divide the addresses of the same policy differently, and the kernel refuses subnets that
-// overlap. That release may also list every gap between the subnets: copying these to the new tables, for repair to
-// delete them, would take minutes.
+// in need. The tables of another version may divide the addresses of the same policy differently, and the kernel
+// refuses subnets that overlap. They may also list every gap between the subnets: copying these to the new tables, for
+// repair to delete them, would take minutes.
 func (f *Firewall) replacedZonesLocked(need []datapath.Element) (replaced []datapath.Element) {
 	type zones struct {
 		set  ruleset.Lookup

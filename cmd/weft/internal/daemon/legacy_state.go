@@ -15,14 +15,14 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
-// adoptedFile marks a state that a SCOPE=global plugin inherited from a release without instances. It holds the ID
-// of the boot whose kernel objects belong to the default instance.
+// adoptedFile marks a state without an instance record that a SCOPE=global plugin has taken over. It holds the ID of
+// the boot whose kernel objects belong to the default instance.
 const adoptedFile = "adopted"
 
 // busyTimeout is how long to wait for the previous process to close its database.
 const busyTimeout = 3 * time.Second
 
-// adoptLegacyState lets a SCOPE=global plugin take over from a release without instances, which used the default
+// adoptLegacyState lets a SCOPE=global plugin take over a state without an instance record, which has the default
 // instance's paths and kernel objects. The paths stay, because the engine identifies the driver by its socket. The
 // kernel objects last until the next reboot; after that, SCOPE names the instance. Call adoptLegacyState before
 // Settings.complete.
@@ -57,8 +57,8 @@ func (s *Settings) adoptLegacyState(ctx context.Context) error {
 	return nil
 }
 
-// findLegacyState reports whether dir holds the state of a SCOPE=global plugin from a release without instances:
-// one with swarm records and no instance record. since is the boot ID if its networks are still in the kernel.
+// findLegacyState reports whether dir holds a state with swarm records and no instance record, which belongs to a
+// SCOPE=global plugin. since is the boot ID if its networks are still in the kernel.
 func findLegacyState(ctx context.Context, dir, boot string) (since []byte, found bool, err error) {
 	file := filepath.Join(dir, "weft.db")
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {

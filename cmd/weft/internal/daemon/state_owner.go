@@ -93,8 +93,8 @@ func optionalValue(ctx context.Context, db *store.Bolt, key string) (string, err
 	return string(r.Value), err
 }
 
-// legacyStateOwner returns the owner of a state without an instance record. A new state has none. The state of a
-// release without instances belongs to the default instance, as long as it may have kernel objects.
+// legacyStateOwner returns the owner of a state without an instance record. A new state has none. Any other belongs to
+// the default instance, as long as it may have kernel objects.
 func legacyStateOwner(ctx context.Context, db *store.Bolt, s Settings) (string, error) {
 	list, err := db.List(ctx, "")
 	if err != nil || len(list) == 0 || s.legacyRebooted {
