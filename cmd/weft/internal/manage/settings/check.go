@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/bootpath"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
@@ -133,7 +133,8 @@ func (h Host) checkEngineSource(path string, isNew bool) error {
 	case info.Mode().Type() != fs.ModeSocket:
 		return refuse("not a socket")
 	}
-	if why := doctor.WhyMissingAtBoot(h.Root, h.Docker.Socket, path); why != "" {
+	sockets := bootpath.Docker{Socket: h.Docker.Socket, DefaultSocket: filepath.Join(h.Root, engine.Socket)}
+	if why := bootpath.WhyMissing(h.Root, path, sockets); why != "" {
 		return refuse(why + ", and Docker does not start without this path")
 	}
 	return nil
