@@ -72,9 +72,9 @@ func (d *Driver) unpublishJoined(ctx context.Context, networkID, endpointID stri
 	return list, err
 }
 
-// markEgressGateway records in a new endpoint whether it is its network's egress gateway (EgressGateway). name is the container's
-// name, or "". A name that arrives later is of no use: Join gives all other containers routes, which would lead the
-// gateway's own packets back into it.
+// markEgressGateway records in a new endpoint whether it is its network's egress gateway. name is the
+// container's name, or "". A name that arrives later is of no use: Join gives all other containers routes, which would
+// lead the gateway's own packets back into it.
 func markEgressGateway(n record.Network, e *record.Endpoint, name string) error {
 	via := n.Options.Via
 	if via.Container != "" && name == "" {

@@ -325,9 +325,9 @@ func (i *IPAM) markNext(p *pool, r addressRequest) (nextMark, error) {
 	return m, nil
 }
 
-// oldestReusableLocked is like [allocator.Allocator.Oldest], but frees no address that a container expects back; p.mu is held. A
-// swarm's task may take that of another slot: the swarm moves tasks when a node fails, and promises them no address of
-// a pool.
+// oldestReusableLocked is like [allocator.Allocator.Oldest], but frees no address that a container expects back; p.mu
+// is held. A swarm's task may take that of another slot: the swarm moves tasks when a node fails, and promises them no
+// address of a pool.
 func (p *pool) oldestReusableLocked(r addressRequest) (a netip.Addr, lost []allocator.Binding, ok bool) {
 	s := r.search()
 	skip := s.Skip

@@ -34,7 +34,9 @@ func (i *IPAM) Status(ctx context.Context) Status {
 	slices.SortFunc(pools, func(a, b *pool) int {
 		return cmp.Or(-cmp.Compare(a.Space, b.Space), a.Prefix.Addr().Compare(b.Prefix.Addr()), a.Prefix.Bits()-b.Prefix.Bits())
 	})
-	s := Status{Pools: []poolstatus.Pool{}, DHCP: i.dhcp.Total(), Unreleased: i.prefetch.Unreleased(), SavedBindings: i.savedBindingsStatus(), Pins: i.pinsStatus()}
+	s := Status{Pools: []poolstatus.Pool{}, DHCP: i.dhcp.Total(), Unreleased: i.prefetch.Unreleased()}
+	s.SavedBindings = i.savedBindingsStatus()
+	s.Pins = i.pinsStatus()
 	s.IdleLeases = i.idleLeasesStatus()
 	s.StaticRanges = i.staticStatus()
 	s.DisplacedNames = i.displacedStatus()

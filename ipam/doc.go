@@ -44,7 +44,7 @@
 //   - Record, then respond. Mark an address under the pool's lock and write it without any lock, so
 //     that concurrent requests on one pool share a sync. If the outcome is unknown or a release
 //     fails, the mark stays until [IPAM.Loops] have certainly deleted the record.
-//   - Each pool has an allocator, a [allocator.Allocator], which chooses the lowest free address, but first one that was
+//   - Each pool has an [allocator.Allocator], which chooses the lowest free address, but first one that was
 //     released only moments ago. In a swarm and in shared spaces, it chooses the one after the
 //     last; after a restart, the one after the newest record. Addresses in quarantine or bound to a
 //     name come last. An automatic gateway is the first free address of the range, or else of the
@@ -84,8 +84,8 @@
 //  7. The other mutexes, each for one table or list, such as cleanupQueue.mu. Where a table also has the mutex writing,
 //     that comes before its mu.
 //
-// IPAM.mu and pool.mu are not held during a write, except in [IPAM.Rename] and [leases.Manager.FollowDate], nor during a
-// call to the driver or the kernel that may wait. Instead, an address is marked as busy while it is written: see
+// IPAM.mu and pool.mu are not held during a write, except in [IPAM.Rename] and [leases.Manager.FollowDate], nor during
+// a call to the driver or the kernel that may wait. Instead, an address is marked as busy while it is written: see
 // pool.lockAddress.
 //
 // Entry points: [New], [IPAM.Load], [IPAM.Loops], [IPAM.Register], [IPAM.Elected], [IPAM.Execute],

@@ -50,8 +50,8 @@ type Config struct {
 	// Parents returns the LAN interfaces of weft's networks that have exactly this subnet, and "" for a network that is
 	// on no LAN. If Parents is nil, the interfaces are unknown.
 	Parents func(netip.Prefix) []string
-	// LeaderAssigns means that the leader of a swarm assigns the addresses of its networks (SCOPE=global). Otherwise, each node
-	// does.
+	// LeaderAssigns means that the leader of a swarm assigns the addresses of its networks (SCOPE=global). Otherwise,
+	// each node does.
 	LeaderAssigns bool
 	// CheckFree probes the LAN of the network with this subnet, and returns an error that names the user of the
 	// address, if any. If CheckFree is nil, the check is skipped.

@@ -206,7 +206,9 @@ func (i *IPAM) savedAddresses(k space.Pool) (list []netip.Addr) {
 // savedBindingsStatus lists the saved bindings: the addresses that container names had in removed networks.
 func (i *IPAM) savedBindingsStatus() (list []poolstatus.SavedBinding) {
 	for _, e := range i.savedBindings.List(i.now()) {
-		list = append(list, poolstatus.SavedBinding{Name: e.Name, Address: e.Address, Pool: e.Pool.Prefix.String(), Space: e.Pool.SpaceName(), Expires: e.Expires})
+		list = append(list, poolstatus.SavedBinding{
+			Name: e.Name, Address: e.Address, Pool: e.Pool.Prefix.String(), Space: e.Pool.SpaceName(), Expires: e.Expires,
+		})
 	}
 	return list
 }

@@ -42,8 +42,8 @@ func antispoofElements(n record.Network, e record.Endpoint) []datapath.Element {
 	return list
 }
 
-// SourceAddrs returns the MAC and IP addresses that the endpoint may send from, or the zero value if it may send from any
-// address.
+// SourceAddrs returns the MAC and IP addresses that the endpoint may send from, or the zero value if it may send from
+// any address.
 func SourceAddrs(n record.Network, e record.Endpoint) datapath.InterfaceAddrs {
 	if !Checked(n, e) {
 		return datapath.InterfaceAddrs{}

@@ -78,8 +78,8 @@ func (o Options) Exposure() Exposure {
 	return e
 }
 
-// RemovedNetworkPorts is the record of the ports that a removed network had saved for a container name. Without a name and
-// ports, it only notes that the network had a policy from `weft policy set`.
+// RemovedNetworkPorts is the record of the ports that a removed network had saved for a container name. Without a name
+// and ports, it only notes that the network had a policy from `weft policy set`.
 type RemovedNetworkPorts struct {
 	Version  int
 	Name     string // the container's name

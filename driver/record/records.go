@@ -259,7 +259,8 @@ func (n Network) Hop(f Family) netip.Addr {
 	return n.Hop6
 }
 
-// EgressGatewayKey is among the Exclusive names of an egress gateway's endpoint, so that a network has at most one gateway.
+// EgressGatewayKey is among the Exclusive names of an egress gateway's endpoint, so that a network has at most one
+// gateway.
 const EgressGatewayKey = "way out"
 
 // Exclusive returns the names and addresses that no two endpoints of a network may share.

@@ -35,8 +35,9 @@ type RemovedPolicy struct {
 	InEffectOn []string `json:"inEffectOn,omitempty"`
 }
 
-// RemovedNetworkPorts are the ports that a removed network had saved for a container's name. They return when a container with
-// the name starts on that network, created again with the same fixed subnet and no more open than before.
+// RemovedNetworkPorts are the ports that a removed network had saved for a container's name. They return when a
+// container with the name starts on that network, created again with the same fixed subnet and no more open than
+// before.
 type RemovedNetworkPorts struct {
 	Container string         `json:"container"`
 	Ports     []string       `json:"ports"`

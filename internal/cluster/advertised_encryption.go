@@ -8,8 +8,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// EncryptionPeer is the WireGuard or IPsec peer configuration that a host advertises: its public key, and the underlay address
-// and UDP port at which it receives encrypted packets. It is zero for an unencrypted network.
+// EncryptionPeer is the WireGuard or IPsec peer configuration that a host advertises: its public key, and the underlay
+// address and UDP port at which it receives encrypted packets. It is zero for an unencrypted network.
 type EncryptionPeer struct {
 	Key      datapath.Key   `json:"key"`
 	Endpoint netip.AddrPort `json:"endpoint"` // the port is 0 for IPsec, which has none

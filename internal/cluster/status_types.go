@@ -25,8 +25,8 @@ type Peer struct {
 	// NAT is absent unless a router between the two hosts translates addresses.
 	NAT    *NAT    `json:"nat,omitempty"`
 	Tunnel *Tunnel `json:"tunnel,omitempty"` // heartbeat counts; absent while the host is unreachable or shares no network with this host
-	// WireGuard is the WireGuard state of the peer, and IPsec its IPsec state. Each is absent unless the two hosts share a
-	// network with that encryption.
+	// WireGuard is the WireGuard state of the peer, and IPsec its IPsec state. Each is absent unless the two hosts
+	// share a network with that encryption.
 	WireGuard *datapath.PeerState `json:"cipher,omitempty"`
 	IPsec     *datapath.PeerState `json:"ipsec,omitempty"`
 	// Relay is absent while encrypted packets go directly.
@@ -122,8 +122,8 @@ func MissingUnderlay(warnings []Warning) (Warning, bool) {
 const DuplicateRemedy = "on the copy, remove the networks that were created with --overlay, space= or server=, " +
 	"then weft cluster new-id, then weft set --restart"
 
-// DuplicateIDWarning returns the warning about hosts with the same ID. Each of them supersedes the advertisements of the
-// other.
+// DuplicateIDWarning returns the warning about hosts with the same ID. Each of them supersedes the advertisements of
+// the other.
 func DuplicateIDWarning(id string, since time.Time, places []string) Warning {
 	slices.Sort(places)
 	return Warning{

@@ -26,8 +26,8 @@ func (t *Table) InUse(key string) bool { return t.clients[key] }
 // MarkActive marks the DHCP client with a key as active: it is requesting a lease.
 func (t *Table) MarkActive(key string) { t.clients[key] = true }
 
-// MarkInactive notes that the client with a key is no longer requesting a lease. The key stays in use if the client has a
-// lease.
+// MarkInactive notes that the client with a key is no longer requesting a lease. The key stays in use if the client has
+// a lease.
 func (t *Table) MarkInactive(key string) {
 	for _, l := range t.leases {
 		if l.Key == key {

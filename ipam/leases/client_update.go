@@ -12,14 +12,14 @@ import (
 
 // Change leases an address again for the same client with its new settings.
 func (t *Table) Change(ctx context.Context, old, s dhcp.Identity, lease dhcp.Lease) (dhcp.Lease, error) {
-	h, link, a := t.manager, t.link, lease.Address.Addr()
-	got, err := h.Acquire(ctx, link, s, a, t.subnet)
+	m, link, a := t.manager, t.link, lease.Address.Addr()
+	got, err := m.Acquire(ctx, link, s, a, t.subnet)
 	if errors.Is(err, dhcp.ErrRefused) {
 		// A server that identifies clients by the changed setting sees a new client, so release the old lease and
 		// retry.
-		if rerr := h.Release(ctx, link, old, lease); rerr == nil {
+		if rerr := m.Release(ctx, link, old, lease); rerr == nil {
 			t.noteReleased(a)
-			got, err = h.Acquire(ctx, link, s, a, t.subnet)
+			got, err = m.Acquire(ctx, link, s, a, t.subnet)
 		}
 	}
 	if !errors.Is(err, dhcp.ErrRefused) {

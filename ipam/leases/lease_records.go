@@ -160,8 +160,8 @@ type Table struct {
 	warnedRouter   netip.Addr
 }
 
-// NewTable returns an empty lease table for a pool. id names the pool in records. spared is a part of the subnet that the
-// server should not assign.
+// NewTable returns an empty lease table for a pool. id names the pool in records. spared is a part of the subnet that
+// the server should not assign.
 func (m *Manager) NewTable(p Pool, link, id string, subnet, spared netip.Prefix) *Table {
 	return &Table{
 		Pool: p, link: link, subnet: subnet, manager: m, key: keys + id + "/", saved: map[netip.Addr]savedLease{},

@@ -27,9 +27,9 @@ const (
 // Acquire leases an address for a client. It calls first with the offer; if first returns an error, the offer is not
 // accepted. The timeout is shorter if the link's servers recently failed to reply.
 func (t *Table) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, first func(dhcp.Lease) error) (dhcp.Lease, error) {
-	h, six := t.manager, t.subnet.Addr().Is6()
-	h.CountSuspend() // The new lease must not age by it, and an idle one may be used if this request fails.
-	short := s.Patience == 0 && h.unansweredLately(t.link, six)
+	m, six := t.manager, t.subnet.Addr().Is6()
+	m.CountSuspend() // The new lease must not age by it, and an idle one may be used if this request fails.
+	short := s.Patience == 0 && m.unansweredLately(t.link, six)
 	if short {
 		s.Patience = shortTimeout
 	}
@@ -39,20 +39,20 @@ func (t *Table) Acquire(ctx context.Context, s dhcp.Identity, want netip.Addr, f
 	}
 	var l dhcp.Lease
 	t.retireReplacedLeases()
-	h.turnDownProbeOffer(ctx, t.link, s, want)
+	m.turnDownProbeOffer(ctx, t.link, s, want)
 	err := t.sendDueReleases(ctx, s, want)
 	if err == nil {
-		l, err = h.AcquireAfter(ctx, t.link, s, want, t.subnet, first)
+		l, err = m.AcquireAfter(ctx, t.link, s, want, t.subnet, first)
 	}
 	if err == nil {
-		h.forgetProbeOffer(t.link, l.Address.Addr()) // a server that grants the address holds no offer of it
+		m.forgetProbeOffer(t.link, l.Address.Addr()) // a server that grants the address holds no offer of it
 	}
-	h.noteAnswer(t.link, six, err, short)
+	m.noteAnswer(t.link, six, err, short)
 	t.forgetIfPrefixChanged(ctx, err)
 	// Containers keep the network's mask even if the server now sends another: a wider mask would hide a container's
 	// other networks.
 	if err == nil && !six && l.Address.Bits() != t.subnet.Bits() && !l.Address.IsSingleIP() {
-		h.log.WithField("pool", t.subnet.String()).Warnf("the DHCP server %s gives %s the mask of %s: containers keep the network's mask",
+		m.log.WithField("pool", t.subnet.String()).Warnf("the DHCP server %s gives %s the mask of %s: containers keep the network's mask",
 			l.Server, l.Address.Addr(), l.Address.Masked())
 	}
 	return l, err
@@ -112,17 +112,17 @@ func (t *Table) Taken(ctx context.Context, to dhcp.Identity, offer dhcp.Lease) e
 // offer down and renews that server's leases, so that the server knows them again. It skips that if the container got
 // its lease only just now: a server offers one address to many clients that send requests at the same time.
 func (t *Table) TakenBy(ctx context.Context, l Record, to dhcp.Identity, offer dhcp.Lease) error {
-	h, a := t.manager, offer.Address.Addr()
+	m, a := t.manager, offer.Address.Addr()
 	known := offer.Granted.Add(-crossing)
 	switch {
 	case l.Lease.Granted.After(known):
 	case fromOtherServer(l.Lease, offer): // the offering server may have replaced the granting one, so renew the lease to find out
-		h.renewSoon(t.link, func(o *Lease) bool { return o.Lease.Address.Addr() == a })
+		m.renewSoon(t.link, func(o *Lease) bool { return o.Lease.Address.Addr() == a })
 	default:
 		if !sameClient(to, l.Identity) {
-			_ = h.TurnDown(ctx, t.link, to, offer) // if turning the offer down fails, the leases are still renewed
+			_ = m.TurnDown(ctx, t.link, to, offer) // if turning the offer down fails, the leases are still renewed
 		}
-		h.relearn(ctx, t.link, func(o *Lease) bool {
+		m.relearn(ctx, t.link, func(o *Lease) bool {
 			return !o.Pending() && !fromOtherServer(o.Lease, offer) && !o.Lease.Granted.After(known)
 		})
 	}

@@ -194,7 +194,7 @@ func (t *Table) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 // the address, because nothing could take it away. The same address is then requested as a new
 // lease.
 func (t *Table) extendOne(ctx context.Context, l *Lease) {
-	h, a := t.manager, l.Lease.Address.Addr()
+	m, a := t.manager, l.Lease.Address.Addr()
 	got, err := t.extend(ctx, l)
 	if errors.Is(err, dhcp.ErrRefused) {
 		got, err = t.completeChange(ctx, l, err)
@@ -202,14 +202,14 @@ func (t *Table) extendOne(ctx context.Context, l *Lease) {
 	if ctx.Err() != nil {
 		return
 	}
-	h.noteAnswer(t.link, a.Is6(), err, false)
+	m.noteAnswer(t.link, a.Is6(), err, false)
 	old, ends, ok := t.applyRenewal(a, l, got, err)
 	if !ok {
 		return
 	}
 	before, had, wasWithdrawn := old.LastError, old.Lease, old.withdrawn()
 	subject, wasRefused := old.subject(), old.Refused()
-	log := h.log.WithField("pool", t.subnet.String())
+	log := m.log.WithField("pool", t.subnet.String())
 	switch {
 	case errors.Is(err, dhcp.ErrRefused) && !wasRefused && before != "":
 		log.WithError(err).Warnf("the lease of %s is refused now, and another device may get the address: see weft doctor", subject)
@@ -218,7 +218,7 @@ func (t *Table) extendOne(ctx context.Context, l *Lease) {
 			subject, ends.Format(time.RFC3339))
 	case err == nil && before != "":
 		log.Infof("the lease of %s is extended again", subject)
-		h.renewSoon(t.link, (*Lease).unanswered) // the server replies again, so renew the other leases that got no reply
+		m.renewSoon(t.link, (*Lease).unanswered) // the server replies again, so renew the other leases that got no reply
 	}
 	if err != nil {
 		newRefusal := errors.Is(err, dhcp.ErrRefused) && !wasWithdrawn // stored, so that the lease is not reused after a reboot
@@ -228,12 +228,12 @@ func (t *Table) extendOne(ctx context.Context, l *Lease) {
 		return
 	}
 	if !sameServer(had, got) { // a new server has replaced the one that granted the lease
-		h.renewSoon(t.link, func(o *Lease) bool { return sameServer(o.Lease, had) })
+		m.renewSoon(t.link, func(o *Lease) bool { return sameServer(o.Lease, had) })
 	}
 	t.LogChange(old.Record, Record{Key: old.Key, Identity: old.Identity, Lease: got})
 	t.warnOfChanges(had, got)
 	t.record(ctx, l)
-	h.RecordGrant(ctx, a, old.Identity)
+	m.RecordGrant(ctx, a, old.Identity)
 }
 
 // applyRenewal notes the outcome of a renewal, and returns the lease as it was before and its new end. ok is false if

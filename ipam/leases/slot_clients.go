@@ -12,8 +12,8 @@ import (
 // slotOriginPrefix starts the result of SlotOrigin. No address space begins with it.
 const slotOriginPrefix = "swarm="
 
-// SlotOrigin takes the place of the space in [Manager.Client] for a slot of a swarm's service. It names the subnet, because
-// the nodes' interfaces may have different names.
+// SlotOrigin takes the place of the space in [Manager.Client] for a slot of a swarm's service. It names the subnet,
+// because the nodes' interfaces may have different names.
 func SlotOrigin(subnet netip.Prefix) string { return slotOriginPrefix + subnet.String() }
 
 // IsSlotOrigin reports whether SlotOrigin has returned the text.

@@ -83,8 +83,8 @@ type AddressChange struct {
 	Reason    string     `json:"reason"`
 }
 
-// SavedBinding is a name that had an address in a removed network. It gets that address again in a network with the same
-// subnet and parent.
+// SavedBinding is a name that had an address in a removed network. It gets that address again in a network with the
+// same subnet and parent.
 type SavedBinding struct {
 	Name    string     `json:"name"`
 	Address netip.Addr `json:"address"`

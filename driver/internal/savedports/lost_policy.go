@@ -10,7 +10,8 @@ import (
 )
 
 // A policy of `weft policy set` does not always return to its network's successor: see package savedpolicy. A
-// [record.RemovedNetworkPorts] without a container name and ports has the policy's text, so that the status can warn of that.
+// [record.RemovedNetworkPorts] without a container name and ports has the policy's text, so that the status can warn of
+// that.
 
 // LostPolicyTime is how long the status warns of a lost policy.
 const LostPolicyTime = 30 * 24 * time.Hour

@@ -36,8 +36,8 @@ type Network struct {
 	RoutedSubnets []netip.Prefix `json:"routedSubnets,omitempty"`
 	// OnLink has the host's public on-link IPv6 prefixes, if the policy tells lan from internet.
 	OnLink []netip.Prefix `json:"onLink,omitempty"`
-	// EgressGateway is the value of the option egress if traffic leaves through an egress gateway container. Such a network
-	// has no policy.
+	// EgressGateway is the value of the option egress if traffic leaves through an egress gateway container. Such a
+	// network has no policy.
 	EgressGateway string   `json:"wayOut,omitempty"`
 	Members       []Member `json:"members"`
 	// Twins has the IDs of the overlapping networks, which use the same addresses on other Ethernet segments.

@@ -69,8 +69,8 @@ func value(n *Binding) Binding {
 	return *n
 }
 
-// Bindings returns all bindings. If other hosts keep several addresses for one name, [Allocator.Named] returns the binding
-// that is in effect.
+// Bindings returns all bindings. If other hosts keep several addresses for one name, [Allocator.Named] returns the
+// binding that is in effect.
 func (al *Allocator) Bindings() []Binding {
 	out := make([]Binding, 0, len(al.byAddr))
 	for _, n := range al.byAddr {

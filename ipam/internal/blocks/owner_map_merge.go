@@ -27,8 +27,8 @@ type Map struct {
 	Blocks []Block
 }
 
-// PoolConfig is the pool configuration that all hosts agree on. A host changes it only if no other host has the network, or
-// to set the gateway, and then raises the revision.
+// PoolConfig is the pool configuration that all hosts agree on. A host changes it only if no other host has the
+// network, or to set the gateway, and then raises the revision.
 type PoolConfig struct {
 	Revision uint64            `json:",omitempty"`
 	Options  map[string]string `json:",omitempty"` // the IPAM options of the network on the first host

@@ -66,7 +66,8 @@ type Manager struct {
 	Config
 	// MinHosts makes shares as small as in a cluster of that size. It must not change once the Manager is in use.
 	MinHosts int
-	// Hello is how long hosts that have just started wait for each other. It must not change once the Manager is in use.
+	// Hello is how long hosts that have just started wait for each other. It must not change once the Manager is in
+	// use.
 	Hello   time.Duration
 	spread  chan struct{} // spread signals that a ledger has to be announced; it has capacity 1
 	started time.Time     // the time at which Load read the ledgers

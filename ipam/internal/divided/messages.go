@@ -28,14 +28,14 @@ type request struct {
 	Pool string      // the pool's key
 	Name string      // the sender's host name
 	Map  *blocks.Map `json:",omitempty"` // the block map as stored on the sender's disk
-	// Want requests one specific address. Most requests up to that many addresses, within Sub unless that is zero. Bound
-	// means that addresses that are bound to a name may be transferred too.
+	// Want requests one specific address. Most requests up to that many addresses, within Sub unless that is zero.
+	// Bound means that addresses that are bound to a name may be transferred too.
 	Want  netip.Addr   `json:",omitzero"`
 	Most  uint64       `json:",omitempty"`
 	Sub   netip.Prefix `json:",omitzero"`
 	Bound bool         `json:"Kept,omitempty"`
-	// Generated is like Bound, but only for generated names. Without it, an owner gives their addresses only down to its
-	// share.
+	// Generated is like Bound, but only for generated names. Without it, an owner gives their addresses only down to
+	// its share.
 	Generated bool `json:",omitempty"`
 	// Avoid has the addresses that the sender keeps for the names of a removed network.
 	Avoid []netip.Addr `json:",omitempty"`

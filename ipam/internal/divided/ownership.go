@@ -129,7 +129,7 @@ type served struct {
 	config *poolconfig.Config
 }
 
-// Serve connects the ledger to the pool p, with its allocator al and its configuration t.
+// Serve connects the ledger to the pool p, with its allocator and its configuration.
 func (l *Ledger) Serve(p Pool, al *allocator.Allocator, t *poolconfig.Config) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

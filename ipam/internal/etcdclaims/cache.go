@@ -48,7 +48,7 @@ type releasedClaim struct {
 	watchRestarted bool   // whether a new watch has begun since
 }
 
-// NewCache returns an empty claim cache, which keeps the allocator al and the pool configuration config up to date.
+// NewCache returns an empty claim cache, which keeps the allocator and the pool configuration up to date.
 func (cl *Client) NewCache(p Pool, al *allocator.Allocator, config *poolconfig.Config, now func() time.Time) *Cache {
 	return &Cache{
 		pool: p, client: cl, allocator: al, config: config, now: now,

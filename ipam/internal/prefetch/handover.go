@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// HandoverTime is how long a request waits for another host's spare address. That host hears of it within SyncInterval
-	// and minPollPause.
+	// HandoverTime is how long a request waits for another host's spare address. That host hears of it within
+	// SyncInterval and minPollPause.
 	HandoverTime = 7 * time.Second
 	retryPause   = 500 * time.Millisecond // the pause between two attempts to allocate such an address
 	minPollPause = time.Second            // keeps a busy host from polling in every sync round

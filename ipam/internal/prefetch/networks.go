@@ -204,7 +204,7 @@ func (p *Pool) Same(o *Pool) bool {
 	return o != nil && p.snapshot().Network == o.snapshot().Network && p.snapshot().Subnet == o.snapshot().Subnet
 }
 
-// Serve connects an address pool to its Pool and returns the Pool, or nil if there is none.
+// Serve connects an address pool to its prefetch pool and returns that, or nil if there is none.
 func (c *Client) Serve(k space.Pool, p AddressPool) *Pool {
 	for _, s := range c.all() {
 		if s.Key() == k && s.claim(p) {
@@ -226,8 +226,9 @@ func (p *Pool) claim(addresses AddressPool) (ok bool) {
 	return ok
 }
 
-// Find returns the Pool that serves an address pool with the subnet, if that pool has assigned the address a or a is zero. The
-// driver calls Find for every network, so it searches the Pools, of which most hosts have none, and not the address pools.
+// Find returns the Pool that serves an address pool with the subnet, if that pool has assigned the address a or a is
+// zero. The driver calls Find for every network, so it searches the Pools, of which most hosts have none, and not the
+// address pools.
 func (c *Client) Find(subnet netip.Prefix, a netip.Addr) *Pool {
 	for _, p := range c.all() {
 		if st := p.snapshot(); st.Subnet == subnet && st.hasPool() && (!a.IsValid() || p.Taken(a)) {

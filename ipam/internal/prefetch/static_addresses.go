@@ -18,7 +18,7 @@ func (p *Pool) SetStatic(ctx context.Context, a netip.Addr, static bool) error {
 }
 
 // IsStatic reports whether an address is held for --ip. If no static record lists the address, only the pool's
-// allocator al says so. The pool's lock is held.
+// allocator says so. The pool's lock is held.
 func (p *Pool) IsStatic(al *allocator.Allocator, a netip.Addr) bool {
 	return p.snapshot().Grants[a].static || allocator.IsNumber(al.At(a).Name)
 }

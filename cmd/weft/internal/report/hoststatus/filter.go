@@ -70,7 +70,9 @@ func (d Host) Only(filters []string) (Host, error) {
 	})
 	d.Pins = slices.DeleteFunc(slices.Clone(d.Pins), func(p poolstatus.Pin) bool { return !subnets[subnet{space.TenantOf(p.Space), p.Pool}] })
 	d.keepDHCPRecordsOfPools()
-	d.SavedBindings = slices.DeleteFunc(slices.Clone(d.SavedBindings), func(n poolstatus.SavedBinding) bool { return !subnets[subnet{space.TenantOf(n.Space), n.Pool}] })
+	d.SavedBindings = slices.DeleteFunc(slices.Clone(d.SavedBindings), func(n poolstatus.SavedBinding) bool {
+		return !subnets[subnet{space.TenantOf(n.Space), n.Pool}]
+	})
 	return d, nil
 }
 
