@@ -100,12 +100,12 @@ func TestSwarmNetworkIsDroppedOnlyAfterEngineRestart(t *testing.T) {
 		from, to                                string
 		visible, beforeEngine, running, dropped bool
 	}{
-		"reboot":                          {from: "1", to: "2", dropped: true},
-		"engine crashed":                  {from: "1", to: "1", visible: true, beforeEngine: true, running: true, dropped: true},
-		"plugin restarted":                {from: "1", to: "1", visible: true},
-		"engine was never visible":        {from: "1", to: "1", beforeEngine: true},
-		"upgrade":                         {to: "1", visible: true},
-		"reboot under an earlier release": {from: "1", to: "2", visible: true, running: true},
+		"reboot":                      {from: "1", to: "2", dropped: true},
+		"engine crashed":              {from: "1", to: "1", visible: true, beforeEngine: true, running: true, dropped: true},
+		"plugin restarted":            {from: "1", to: "1", visible: true},
+		"engine was never visible":    {from: "1", to: "1", beforeEngine: true},
+		"upgrade":                     {to: "1", visible: true},
+		"record from before the boot": {from: "1", to: "2", visible: true, running: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newSwarmNode(t, c.from, c.visible)

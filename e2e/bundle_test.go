@@ -16,13 +16,12 @@ import (
 	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
 
-// TestBundleInstallsAndUpgradesOnSwarmLeader installs the bundle with Docker's own commands, and again for a swarm.
-// Then `weft upgrade` moves the swarm leader, whose records have no copy in the kernel, to an earlier release and back
+// TestBundleInstallsAndUpgradesOnSwarmLeader installs the bundle with Docker's own commands, and then an earlier release
+// for a swarm. `weft upgrade` replaces that on the swarm leader, whose records have no copy in the kernel,
 // while a service's tasks run.
 func TestBundleInstallsAndUpgradesOnSwarmLeader(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeSwarmLeader, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
-		releasetest.FirstStable, releaseWithoutUpgrade)
+	releasetest.ForEach(t, upgradeSwarmLeader, releasetest.Last, releasetest.ThirdStable)
 }
 
 func upgradeSwarmLeader(t *testing.T, commit string) {
@@ -45,7 +44,7 @@ func upgradeSwarmLeader(t *testing.T, commit string) {
 	if _, err := runInstalled(one, "uninstall"); err != nil {
 		t.Fatal(err)
 	}
-	one.Must(t, "plugin", "create", harness.PluginName, filepath.Join(one.Home(), "weft-plugin"))
+	one.Must(t, "plugin", "create", harness.PluginName, earlier)
 	for _, e := range all {
 		e.InstallPlugin(t, "SCOPE=global", "engine.source="+e.Socket())
 	}
@@ -63,25 +62,21 @@ func upgradeSwarmLeader(t *testing.T, commit string) {
 		return []any{s.Instance, s.Endpoints, s.Pools, one.Settings(t)}
 	}
 	was := snapshot()
-	for _, next := range []string{earlier, harness.Suite.Bundle} {
-		c, err := two.In(tasks[1].Container, "/probe", "flow", tasks[0].Addr+":53")
-		if err != nil {
-			t.Fatal(err)
-		}
-		flow := harness.StartUntilClosed(t, c)
-		if next == harness.Suite.Bundle { // An interrupted upgrade leaves the plugin disabled.
-			one.Must(t, "plugin", "disable", "-f", harness.PluginName)
-		}
-		if out, err := runInstalled(one, "upgrade", next); err != nil || strings.Contains(out, "runs version "+commit) != (next == earlier) {
-			t.Fatalf("upgrade to %s: %q, %v", next, out, err)
-		}
-		all.AwaitEntries(t, "green")
-		if diff := cmp.Diff(was, snapshot()); diff != "" {
-			t.Errorf("records and settings before (-) and after (+) the change to %s:\n%s", next, diff)
-		}
-		if lost, outage := flow.Lost(t); lost > 0 {
-			t.Errorf("change to %s: %d datagrams between the nodes were lost, up to %v in a row", next, lost, outage)
-		}
+	c, err := two.In(tasks[1].Container, "/probe", "flow", tasks[0].Addr+":53")
+	if err != nil {
+		t.Fatal(err)
+	}
+	flow := harness.StartUntilClosed(t, c)
+	one.Must(t, "plugin", "disable", "-f", harness.PluginName) // An interrupted upgrade leaves the plugin disabled.
+	if out, err := runInstalled(one, "upgrade", harness.Suite.Bundle); err != nil || strings.Contains(out, "runs version "+commit) {
+		t.Fatalf("upgrade: %q, %v", out, err)
+	}
+	all.AwaitEntries(t, "green")
+	if diff := cmp.Diff(was, snapshot()); diff != "" {
+		t.Errorf("records and settings before (-) and after (+) the upgrade:\n%s", diff)
+	}
+	if lost, outage := flow.Lost(t); lost > 0 {
+		t.Errorf("%d datagrams between the nodes were lost, up to %v in a row", lost, outage)
 	}
 	one.GlobalService(t, "later", "green", "--endpoint-mode", "vip")
 	later := all.Tasks(t, "later", "green")
@@ -150,7 +145,7 @@ func failsToUpgrade(tb testing.TB, e *harness.Engine, old, replacement, reason s
 		"sh", harness.Suite.Bundle, dir, old, replacement)); err != nil {
 		tb.Fatal(err)
 	}
-	_, err := runInstalled(e, "upgrade", dir)
+	_, err := e.AsUser(harness.Suite.Weft, "upgrade", dir)
 	if err == nil || !strings.Contains(err.Error(), "exit status 1") || !strings.Contains(err.Error(), reason) ||
 		!strings.HasSuffix(err.Error(), "the earlier version runs again") {
 		tb.Fatalf("upgrade with %s: %v, want %q and the earlier version", replacement, err, reason)

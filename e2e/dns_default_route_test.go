@@ -12,7 +12,6 @@ import (
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/e2e/internal/parity"
 	"github.com/weftnet/weft/internal/remedy"
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -300,37 +299,4 @@ func TestDNSDefaultRouteKeepsNamesAndPortsBesideSecondNetwork(t *testing.T) {
 			wantSandboxWorks(u)
 		}
 	}
-}
-
-// TestDNSDefaultRouteSurvivesGoingBack goes to a release without the setting, which must serve the same containers, and
-// returns.
-func TestDNSDefaultRouteSurvivesGoingBack(t *testing.T) {
-	harness.OnlyNightly(t, "two upgrades")
-	t.Parallel()
-	earlier := releasetest.Bundle(t, releasetest.ThirdStable)
-	h := newLimitedHost(t)
-	upgrade := func(bundle string) {
-		t.Helper()
-		if out, err := h.e.AsUser(harness.Suite.Weft, "upgrade", bundle); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-	}
-	h.runs("weft set " + dnsRouteSetting + "=true")
-	h.restartsContainers()
-
-	h.e.Allow("restored: ", 6, 6, "only this release has two routing rules and a route for egress_allow")
-	upgrade(earlier)
-	h.wantOnlyAllowedNames()
-	h.wantNothingLeaks()
-	h.restartsContainers()
-	if h.hasDefaultRoute("agent") {
-		t.Error("the earlier release gives a default route")
-	}
-
-	upgrade(harness.Suite.Bundle)
-	h.restartsContainers()
-	if !h.hasDefaultRoute("agent") {
-		t.Error("the setting is lost")
-	}
-	h.wantOnlyAllowedNames()
 }

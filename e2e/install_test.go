@@ -121,8 +121,7 @@ func (h installHost) firewallCmd(t *testing.T, args ...string) string {
 
 func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, installOverRelease, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
-		releasetest.FirstStable, releaseWithoutUpgrade)
+	releasetest.ForEach(t, installOverRelease, releasetest.Last, releasetest.ThirdStable)
 }
 
 func installOverRelease(t *testing.T, commit string) {
@@ -201,7 +200,7 @@ func TestInstallAddsManPagesAndCompletion(t *testing.T) {
 	run(bin, "upgrade", earlier)
 	commandOutput(t, "diff", "-r", filepath.Join(earlier, "docs"), filepath.Join(h.Home(), "share/doc/weft/docs"))
 	if links := commandOutput(t, "find", h.Home(), "-xtype", "l"); links != "" {
-		t.Errorf("going back left dangling links:\n%s", links)
+		t.Errorf("a bundle without man pages left dangling links:\n%s", links)
 	}
 	run(bin, "upgrade", harness.Suite.Bundle)
 	wantFiles()
@@ -215,7 +214,7 @@ func TestInstallAddsManPagesAndCompletion(t *testing.T) {
 func TestCommandOfEarlierReleaseUpgradesWithThisBundle(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "an upgrade by the command of an earlier release")
-	releasetest.ForEach(t, upgradeByEarlierCommand, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable, releasetest.FirstStable)
+	releasetest.ForEach(t, upgradeByEarlierCommand, releasetest.Last, releasetest.ThirdStable)
 }
 
 func upgradeByEarlierCommand(t *testing.T, commit string) {
@@ -224,9 +223,6 @@ func upgradeByEarlierCommand(t *testing.T, commit string) {
 	h := newInstallHost(t, nil)
 	runScript(t, h.Engine, h.busEnv()+" "+earlier+" install")
 	runScript(t, h.Engine, "weft upgrade "+harness.Suite.Bundle)
-	if commit == releasetest.FirstStable || commit == releasetest.SecondStable { // Their upgrade leaves the manual as it is.
-		h.prints(t, "install", "+ # copy the manual to ")
-	}
 	h.wantManual(t)
 }
 

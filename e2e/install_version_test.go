@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -21,17 +22,9 @@ func renumberedBundle(t *testing.T, number string) string {
 	return dir
 }
 
-func TestInstallKeepsNewerPluginAndUpgradeGoesBack(t *testing.T) {
+func TestInstallKeepsNewerPlugin(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "five upgrades; before landing, see TestOnlyLowerNumbersAreRefused")
-	const releaseWithoutNumber = "8b09e6bb"
-	releasetest.ForEach(t, keepNewerAndGoBack, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
-		releasetest.FirstStable, releaseWithoutNumber)
-}
-
-func keepNewerAndGoBack(t *testing.T, commit string) {
-	t.Helper()
-	earlier := releasetest.Bundle(t, commit)
+	harness.OnlyNightly(t, "two upgrades; before landing, see TestOnlyLowerNumbersAreRefused")
 	h := newInstallHost(t, nil)
 	h.Must(t, "plugin", "create", harness.PluginName, renumberedBundle(t, release.Version))
 	h.prints(t, "install", "+ weft upgrade") // Another build of the same number is replaced.
@@ -50,13 +43,63 @@ func keepNewerAndGoBack(t *testing.T, commit string) {
 	if err == nil || !strings.Contains(err.Error(), refusal) {
 		t.Fatalf("install over a disabled plugin: %v", err)
 	}
-	_, advice, _ := strings.Cut(err.Error(), "type: ")
-	runScript(t, h.Engine, advice)
-	h.prints(t, "install", "nothing is changed")
+}
 
-	goBack := harness.CodeBlock(t, "../docs/upgrade.md", "weft upgrade weft-plugin")
-	if out := runScript(t, h.Engine, "ln -s "+earlier+" weft-plugin\n"+goBack); !strings.Contains(out, "runs version "+commit) {
-		t.Fatalf("the way back printed:\n%s", out)
+func TestOldPluginIsUpgradedOnlyWithStoppedContainers(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "an upgrade from 1.0.0; before landing, see TestOldPluginIsRefusedOnlyUnderItsRunningContainers")
+	earlier := releasetest.Bundle(t, releasetest.FirstStable)
+	h := newInstallHost(t, nil)
+	h.Must(t, "plugin", "create", harness.PluginName, earlier)
+	h.Must(t, "plugin", "enable", harness.PluginName)
+	h.WeftNetwork(t, "net1")
+	h.Run(t, "web", "--network", "net1", "-p", "8080:80")
+	h.Run(t, "bystander", "--network", "none")
+
+	const stop = "docker stop web"
+	const refusal = "exit status 1: weft: plugin weft: a version below 1.2.0 cannot be upgraded while its containers run; type `" + stop + "`"
+	before := h.Must(t, "plugin", "inspect", harness.PluginName)
+	h.prints(t, "install --dry-run", refusal)
+	h.prints(t, "install", refusal)
+	if _, err := h.AsUser(harness.Suite.Weft, "upgrade", harness.Suite.Bundle); !strings.Contains(fmt.Sprint(err), refusal) {
+		t.Errorf("weft upgrade: got %v, want a refusal", err)
 	}
-	h.prints(t, "install", "runs version "+release.Version+" (commit ")
+	if after := h.Must(t, "plugin", "inspect", harness.PluginName); after != before {
+		t.Errorf("the refused commands changed the plugin from %s to %s", before, after)
+	}
+
+	runScript(t, h.Engine, stop)
+	h.prints(t, "install", "+ weft upgrade")
+	h.Must(t, "start", "web")
+	h.Sees(t, h.LAN.Client, harness.Host4+":8080", "web")
+}
+
+// The test types the commands of the manual for the backup, the upgrade and the way back.
+func TestBackupFromBeforeUpgradeBringsBackLastRelease(t *testing.T) {
+	t.Parallel()
+	harness.OnlyNightly(t, "a backup, an upgrade and a reboot")
+	earlier := releasetest.Bundle(t, releasetest.Last)
+	h := newInstallHost(t, nil)
+	installEarlier := h.busEnv() + " " + filepath.Join(earlier, "weft") + " install"
+	runScript(t, h.Engine, installEarlier)
+	h.WeftNetwork(t, "net1", "--subnet", net1)
+	h.Run(t, "web", "--network", "net1", "--restart", "always", "-p", "8080:80")
+	typeBackupBlock(t, h.Engine, harness.CodeBlock(t, backupGuide, "-czf"))
+
+	h.prints(t, "install", "+ weft upgrade")
+	h.WeftNetwork(t, "later")
+
+	typeBackupBlock(t, h.Engine, harness.CodeBlock(t, "../docs/upgrade.md", "-xzf weft-backup"))
+	h.Boot(t)
+	h.WaitPlugin(t)
+	h.Sees(t, h.LAN.Client, harness.Host4+":8080", "web")
+	if networks := h.Must(t, "network", "ls"); strings.Contains(networks, "later") {
+		t.Errorf("the network from after the backup is left:\n%s", networks)
+	}
+	runScript(t, h.Engine, installEarlier)
+	for _, command := range []string{"weft version", "weft status --json"} {
+		if out := runScript(t, h.Engine, command); !strings.Contains(out, releasetest.Last) {
+			t.Errorf("%s names another release:\n%s", command, out)
+		}
+	}
 }

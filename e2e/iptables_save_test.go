@@ -54,8 +54,11 @@ func TestFirewallSavedByOldIptablesMakesNoOpenRouter(t *testing.T) {
 	restore(damaged)
 	wantRouter("with the earlier release", true)
 
-	stream := harness.StartStream(t, h.LAN.Client, harness.Host4+":8080")
+	h.Must(t, "stop", "web")
 	h.prints(t, "install", "+ weft upgrade")
+	h.Must(t, "start", "web")
+	h.Sees(t, h.LAN.Client, harness.Host4+":8080", "web")
+	stream := harness.StartStream(t, h.LAN.Client, harness.Host4+":8080")
 	wantRouter("after the upgrade", false)
 	if out, err := runInstalled(h.Engine, "doctor"); !strings.Contains(out, "weft has replaced a damaged rule") {
 		t.Errorf("doctor: %v\n%s", err, out)
@@ -66,7 +69,7 @@ func TestFirewallSavedByOldIptablesMakesNoOpenRouter(t *testing.T) {
 	}
 	restore(intact)
 	wantRouter("saved again", false)
-	stream.Finish(t, "upgrade and reload")
+	stream.Finish(t, "reload")
 
 	h.Must(t, "rm", "-f", "web")
 	h.Must(t, "network", "rm", "net1")

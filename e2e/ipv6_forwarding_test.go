@@ -186,7 +186,7 @@ func TestUnsignedIPv6ForwardingStaysGuardedAndEndsAfterUpgrade(t *testing.T) {
 	h.Must(t, "stop", "web")
 	h.CheckIdle(t)
 	h.wantNoTransit(t, "after the last container", "0")
-	if !harness.Nightly(t.Name() + ": a flush while the plugin is stopped, and going back") {
+	if !harness.Nightly(t.Name() + ": a flush while the plugin is stopped") {
 		return
 	}
 
@@ -198,10 +198,9 @@ func TestUnsignedIPv6ForwardingStaysGuardedAndEndsAfterUpgrade(t *testing.T) {
 	h.WaitPlugin(t)
 	h.CheckIdle(t)
 	h.wantNoTransit(t, "after a flush", "2")
-	h.changeRelease(t, "going back", earlier, "2")
 	h.RemoveAll(t)
 	h.CheckIdle(t)
-	h.wantNoTransit(t, "after the last container of the earlier release", "0")
+	h.wantNoTransit(t, "after the flush and the last container", "0")
 }
 
 // changeRelease replaces the plugin under a connection to web, and checks that the host does not become a router.

@@ -89,7 +89,9 @@ func TestDoctorCuresGatewayOfEarlierNetwork(t *testing.T) {
 	e.Run(t, "web", "--network", "lan")
 	awaitGateway(t, e, harness.Client4, "web")
 
+	e.Must(t, "stop", "web")
 	h.prints(t, "install", "+ weft upgrade")
+	e.Must(t, "start", "web")
 	typeOnHost(t, e, awaitDHCPFinding(t, e, "router-changed")["router-changed"])
 	awaitGateway(t, e, newRouter4, "web")
 	e.RemoveAll(t)

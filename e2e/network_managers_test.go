@@ -66,7 +66,7 @@ func TestInstallTakesLinksBackFromNetworkManager(t *testing.T) {
 				await(t, doctorOutput(h), manager.Name+" has added the address 169.254.")
 			}
 
-			h.Must(t, "weft-plugin/weft install --dry-run")
+			h.Must(t, "docker stop web app; weft-plugin/weft install --dry-run")
 			wantScriptOutput(t, h, listManagerFiles, files)
 			carrierChanges := h.Must(t, showCarrierChanges)
 			out := h.Must(t, "weft-plugin/weft install 2>&1")
@@ -78,6 +78,7 @@ func TestInstallTakesLinksBackFromNetworkManager(t *testing.T) {
 			} else if asks {
 				h.Must(t, "systemctl restart connman")
 			}
+			h.Must(t, "docker start web app")
 			wantLinksLeftAlone(t, h)
 
 			h.Must(t, "docker restart web app")

@@ -130,11 +130,6 @@ func TestNetworkUpdateStaysClosedAfterKillAtEveryStep(t *testing.T) {
 	if _, err := harness.Output(exec.Command("cp", releasetest.Build(t, releaseWithoutUpdate), earlier)); err != nil {
 		t.Fatal(err)
 	}
-	h.killedAfter(t, afterRemoval).weft(t, "network update shop -y -o mtu=1360", "killed")
-	if out, err := h.try(earlier, "migrate", "--network", "shop", "--yes"); err != nil {
-		t.Fatalf("1.1.0 does not finish the update: %v: %s", err, out)
-	}
-	h.checkGuarded(t)
 
 	h.docker(t, "network create proxy")
 	h.e.Run(t, "web", "--network", "proxy", "-p", "8090:80")

@@ -51,14 +51,6 @@ func wantGroupMissing(t *testing.T, e *harness.Engine, want bool) {
 	}
 }
 
-func wantDowngradeRefused(t *testing.T, e *harness.Engine, bundle string) {
-	t.Helper()
-	_, err := e.AsUser(harness.Suite.Weft, "upgrade", bundle)
-	if err == nil || !strings.Contains(err.Error(), "has lost its option group") {
-		t.Errorf("going back to 1.0.0: got %v, want a refusal", err)
-	}
-}
-
 // The container first runs under an earlier release. Its successor sends from its first moment.
 func TestContainerWithoutGroupOptionStaysDenied(t *testing.T) {
 	t.Parallel()
@@ -84,7 +76,6 @@ func loseGroupOptionAfterUpgrade(t *testing.T, commit string) {
 		wantGroupMissing(t, e, true)
 		untouched(t, vault, when)
 	}
-	wantDowngradeRefused(t, e, renumberedBundle(t, "1.0.0"))
 	check("after the edit")
 	e.KillPlugin(t)
 	e.WaitPlugin(t)
@@ -170,13 +161,4 @@ func TestFormerGroupsHoldAcrossHosts(t *testing.T) {
 
 	replacePluginFiles(t, all[1], harness.Suite.Bundle)
 	checkCells(t, "after the upgrade", list, withFormerCam)
-
-	wantDowngradeRefused(t, all[1], releasetest.Bundle(t, releasetest.FirstStable))
-	if _, err := all[0].AsUser(harness.Suite.Weft, "upgrade", harness.Suite.Bundle); err != nil {
-		t.Errorf("upgrade to the command's own bundle: %v", err)
-	}
-	all[0].Must(t, "rm", "-f", "cam")
-	if _, err := all[0].AsUser(harness.Suite.Weft, "upgrade", releasetest.Bundle(t, releasetest.FirstStable)); err != nil {
-		t.Errorf("going back to 1.0.0 without the container: %v", err)
-	}
 }

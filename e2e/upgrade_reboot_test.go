@@ -41,6 +41,9 @@ func upgradeAndReboot(t *testing.T, commit string) {
 	before := e.Must(t, inspect...)
 	leases := router.Leases(t)
 	e.Must(t, "stop", "stopped")
+	if commit == releasetest.SecondStable || commit == releasetest.FirstStable { // They are not upgraded under running containers.
+		runScript(t, e, "docker stop $(docker ps -q)")
+	}
 
 	installHost{e}.prints(t, "install", "+ weft upgrade")
 	e.Stop(t)

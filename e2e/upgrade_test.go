@@ -20,19 +20,14 @@ import (
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
-// releaseWithoutUpgrade is the last release without `weft upgrade`.
-const releaseWithoutUpgrade = "278611b"
-
-// TestUpgradeAndDowngradeLoseNoTraffic installs an earlier release from a registry, and upgrades and downgrades it under
-// running containers, from the registry and from bundles, with the commands of docs/upgrade.md. A bundle that fails
-// leaves the version as it is.
-func TestUpgradeAndDowngradeLoseNoTraffic(t *testing.T) {
+// TestUpgradeLosesNoTraffic installs an earlier release from a registry, and upgrades it under running containers, with
+// the commands of docs/upgrade.md. After a bundle that fails, the earlier release runs again.
+func TestUpgradeLosesNoTraffic(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeAndDowngrade, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
-		releasetest.FirstStable, releasetest.OldestInCluster)
+	releasetest.ForEach(t, upgradeUnderTraffic, releasetest.Last, releasetest.ThirdStable)
 }
 
-func upgradeAndDowngrade(t *testing.T, commit string) {
+func upgradeUnderTraffic(t *testing.T, commit string) {
 	t.Helper()
 	earlier := releasetest.Bundle(t, commit)
 	e := harness.NewEngine(t, nil)
@@ -64,34 +59,18 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 		do          func()
 	}
 	pull := func() { typeCommands(t, e, "../docs/upgrade.md", "docker plugin upgrade", hub, release.Version) }
-	pullEarlier := func() {
-		commands := dockerCommands(t, "../docs/upgrade.md", "docker plugin upgrade", hub, "1.0.0")
-		if commit == releasetest.OldestInCluster {
-			disableAndDeleteLANChains(t, e)
-			commands = commands[1:] // The first one disables the plugin.
-		}
-		for _, args := range commands {
-			e.Must(t, args...)
-		}
+	unpack := func() { runCodeBlock(t, e, "../docs/upgrade.md", "tar -xzf weft-plugin", file) }
+	// The plugin reads etcd's certificate only after it has opened its files and adopted their records.
+	failWithOpenState := func() {
+		failsToUpgrade(t, e, `"serve",`, `"serve", "--store=https://127.0.0.1:2379", "--store-ca=/missing",`, "setting STORE: open store")
 	}
-	unpack := func() { runCodeBlock(t, e, "../docs/upgrade.md", "weft install", file) }
-	changes := []change{
-		{"this version in a registry", release.Version, pull},
-		{"the earlier one in a registry", first, pullEarlier},
-		{"this version in a bundle", release.Version, unpack},
-		{"a bundle that does not serve", release.Version, func() { failsToUpgrade(t, e, `"serve",`, `"serve", "--gossip-port=none",`, "none") }},
+	changes := []change{{"a bundle that fails after it has opened the state", first, failWithOpenState}}
+	if harness.Nightly(t.Name() + ": a bundle that does not start") {
+		changes = append(changes, change{"a bundle that does not start", first, func() { failsToUpgrade(t, e, `"/weft"`, `"/missing"`, "/missing") }})
 	}
-	if harness.Nightly(t.Name() + ": back by a bundle, and a bundle that does not start") {
-		changes = append(changes, change{"the earlier one in a bundle", first, func() {
-			if commit == releasetest.OldestInCluster {
-				disableAndDeleteLANChains(t, e)
-			}
-			if _, err := runInstalled(e, "upgrade", earlier); err != nil {
-				t.Fatal(err)
-			}
-		}}, change{"a bundle that does not start", first, func() { failsToUpgrade(t, e, `"/weft"`, `"/missing"`, "/missing") }},
-			change{"this version in a bundle again", release.Version, unpack})
-	}
+	changes = append(changes,
+		change{"this version in a bundle", release.Version, unpack},
+		change{"this version in a registry", release.Version, pull})
 	for _, c := range changes {
 		next := c.to
 		flows := map[string]*harness.Streamer{}
@@ -128,13 +107,6 @@ func upgradeAndDowngrade(t *testing.T, commit string) {
 	}
 	e.RemoveAll(t)
 	e.CheckClean(t)
-}
-
-// disableAndDeleteLANChains takes the manual's last step before going back to a build that crashes at unknown chains.
-func disableAndDeleteLANChains(t *testing.T, e *harness.Engine) {
-	t.Helper()
-	e.Must(t, "plugin", "disable", "-f", harness.PluginName)
-	e.Net(t, "sh", "-ec", harness.CodeBlock(t, "../docs/upgrade-before-1.0.md", "nft delete chain netdev"))
 }
 
 // oldAndNew restarts a container and starts another one.

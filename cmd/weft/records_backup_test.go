@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/weftnet/weft/internal/handover"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 )
 
@@ -139,26 +137,21 @@ func TestReinstallKeepsAddressesUnderAnotherDriver(t *testing.T) {
 	}
 }
 
-// In this test, an earlier release runs after the backup was written and changes the containers, so the backup is
-// outdated.
+// A saved firewall brings back a backup that lacks a later container.
 func TestOutdatedBackupRestoresOnlyHostIdentity(t *testing.T) {
 	t.Parallel()
 	ns, dir := netnstest.New(t), t.TempDir()
-	previous := releasetest.Build(t, releasetest.OldestInCluster)
-	serve := func(program, dir string) (p *servetest.Plugin) {
-		cmd := exec.Command(program, "serve", "--socket", dir+"/p.sock", "--state", dir)
-		cmd.Env = servetest.Env()
-		ns.Do(func() { p = servetest.StartCommand(t, dir, cmd) })
-		return p
-	}
-	p := serve(servetest.Program, dir)
+	p := servetest.StartIn(t, ns, dir)
 	p.Must(t, "NetworkDriver.CreateNetwork", `{"NetworkID":"`+netID+`","Options":{},"IPv4Data":[{"Pool":"10.99.0.0/24","Gateway":"10.99.0.1/24"}]}`)
 	p.Stop(t)
-	p = serve(previous, dir)
+	saved := filepath.Join(t.TempDir(), "saved.nft")
+	ns.Exec("sh", "-ec", `nft list table inet weft.records >"$0"`, saved)
+	p = servetest.StartIn(t, ns, dir)
 	p.Must(t, "NetworkDriver.CreateEndpoint", `{"NetworkID":"`+netID+`","EndpointID":"`+epID+`","Interface":{"Address":"10.99.0.2/24"},"Options":{}}`)
 	p.Stop(t)
+	ns.Exec("sh", "-ec", `nft delete table inet weft.records; nft -f "$0"`, saved)
 	next := t.TempDir()
-	p = serve(servetest.Program, next)
+	p = servetest.StartIn(t, ns, next)
 	p.AwaitLog(t, "lack some of its bridges and containers")
 	p.AwaitServing(t)
 	if s := statusOf(t, p); len(s.Networks) > 0 || len(s.Unclaimed) == 0 {

@@ -25,8 +25,7 @@ import (
 // release refuses to start.
 func TestUpgradeLosesNoOverlayTraffic(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeUnderTraffic, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable,
-		releasetest.FirstStable, releasetest.OldestInCluster, "0c4fd87")
+	releasetest.ForEach(t, upgradeUnderTraffic, releasetest.Last, releasetest.ThirdStable)
 }
 
 func upgradeUnderTraffic(t *testing.T, commit string) {

@@ -100,20 +100,32 @@ func adviceOnReservation(address, mac string) string {
 	return fmt.Sprintf("if the router reserves %s for MAC address %s, give the container that address", address, mac)
 }
 
+// serveRelease stops the running plugin, and starts the given program.
+func (l *lan) serveRelease(program string) {
+	l.t.Helper()
+	if l.Plugin != nil {
+		l.Stop(l.t)
+	}
+	cmd := servetest.ServeCommand(l.dir)
+	cmd.Path = program
+	l.host.Do(func() { l.Plugin = servetest.StartCommand(l.t, l.dir, cmd) })
+	l.AwaitServing(l.t)
+}
+
 // Release 1.2.0 starts such a container, which then stays down after the upgrade and a reboot.
 func TestErrorNamesRoutersReservationAfterUpgradeAndReboot(t *testing.T) {
 	t.Parallel()
 	before := releasetest.Build(t, releasetest.ThirdStable)
 	const reserved, typed, mac = "10.77.0.170", "10.77.0.160", "02:00:00:00:00:33"
-	h := downgradeHost{newLAN(t)}
+	h := newLAN(t)
 	h.config.Reservations = []dhcptest.Reservation{{MAC: mac, Address: netip.MustParseAddr(reserved)}}
 	dhcptest.Start(t, dhcptest.Dnsmasq, h.router, h.config)
-	h.serve(before)
+	h.serveRelease(before)
 	pool, subnet, gateway := h.pool("10.77.0.0/24", `"dhcp":"lan0"`)
 	h.network(subnet, gateway)
 	h.Must(t, "NetworkDriver.CreateEndpoint", fmt.Sprintf(`{"NetworkID":%q,"EndpointID":%q,"Interface":{"Address":%q,"MacAddress":%q},"Options":{}}`,
 		netID, servetest.HexID("first run"), h.request(pool, typed, "nas"), mac))
-	h.serve(servetest.Program)
+	h.serveRelease(servetest.Program)
 
 	// After a reboot, the container and the records of endpoints are gone, and the boot ID is another.
 	h.Kill()

@@ -5,16 +5,11 @@ package guarantees
 import (
 	"net/netip"
 	"slices"
-
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
 
 // checkBindings checks that the name of each running container is bound to the addresses that the container has. A wrong
 // binding would otherwise show only at a later start, and only if the LAN has changed by then.
 func (r *runner) checkBindings() error {
-	if r.model.release == releasetest.SecondStable { // It can leave a name bound to the address of a device.
-		return nil
-	}
 	status := r.status()
 	for _, name := range r.model.runningContainers() {
 		bound := status.addressesOf(name)

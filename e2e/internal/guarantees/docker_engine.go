@@ -181,8 +181,8 @@ func (d *dockerEngine) installPlugin() {
 
 func (d *dockerEngine) adminSocket() string { return d.e.File(d.state, "admin.sock") }
 
-func (d *dockerEngine) installRelease(commit string) {
-	bundle := releasetest.Bundle(d.t, commit)
+func (d *dockerEngine) installLastRelease() {
+	bundle := releasetest.Bundle(d.t, releasetest.Last)
 	d.e.Must(d.t, "plugin", "rm", "-f", harness.PluginName)
 	d.e.Must(d.t, "plugin", "create", harness.PluginName, bundle)
 	d.installPlugin()

@@ -30,8 +30,8 @@ type engine interface {
 	inspect(name string) containerState
 
 	adminSocket() string
-	// installRelease replaces a plugin that has not been used yet.
-	installRelease(commit string)
+	// installLastRelease replaces a plugin that has not been used yet.
+	installLastRelease()
 	upgradePlugin()
 	killPlugin()
 	setPlugin()

@@ -118,8 +118,6 @@ const (
 	cardLate     = "card-late"    // it appears while weft waits
 	cardMissing  = "card-missing" // it appears after the starts, under its other name
 
-	secondStable = "1.1.0" // the host begins with that release instead of the last one
-
 	byClientID       = "by-client-id"
 	byMAC            = "by-mac"
 	notAuthoritative = "not-authoritative"

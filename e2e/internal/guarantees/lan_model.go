@@ -9,17 +9,13 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
-
-// releaseCommits has the commit for each option of the event last-release.
-var releaseCommits = map[string]string{"": releasetest.Last, secondStable: releasetest.SecondStable}
 
 // lanModel is the part of the model that only the events of [lanScenario] change.
 type lanModel struct {
-	begun   bool   // an event has happened
-	release string // the commit of the plugin, if it is that of an earlier release
-	static  bool   // weft address static was typed for staticRange
+	begun         bool // an event has happened
+	onLastRelease bool // the plugin is not upgraded yet
+	static        bool // weft address static was typed for staticRange
 
 	routerKind, routerAddress  string
 	routerHasMoved, routerFull bool
@@ -60,7 +56,7 @@ func (m *model) possibleOnLAN(e Event) bool {
 	s, c := catalog[e.Network], m.containers[e.Container]
 	running := c != nil && c.running
 	named := e.Container != unnamed
-	if m.release != "" {
+	if m.onLastRelease {
 		return e.Option == "" && s.ipv6 != bySLAAC && slices.Contains([]Kind{up, down, run, stop, start, remove, printerTakes, upgrade}, e.Kind)
 	}
 	switch e.Kind {
@@ -113,9 +109,9 @@ func (m *model) applyOnLAN(e Event) {
 	m.begun = true
 	switch e.Kind {
 	case lastRelease:
-		m.release = releaseCommits[e.Option]
+		m.onLastRelease = true
 	case upgrade:
-		m.release = ""
+		m.onLastRelease = false
 		for _, c := range m.containers {
 			c.unknownToEngine = true
 		}

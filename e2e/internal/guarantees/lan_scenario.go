@@ -77,7 +77,7 @@ var lanIncidents = []syntax{
 	{kind: leaseTaken, weight: 1, container: true},
 	// Only stories and openings have these. Each start without a server takes seconds, so an outage must end soon.
 	{kind: routerFull},
-	{kind: lastRelease, options: []string{"", secondStable}},
+	{kind: lastRelease},
 	{kind: upgrade},
 }
 

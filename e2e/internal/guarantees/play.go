@@ -94,7 +94,7 @@ func (r *runner) playUnrefusable(e Event) {
 	case rename:
 		r.engine.rename(e.Container, otherName(e.Container))
 	case lastRelease:
-		r.engine.installRelease(releaseCommits[e.Option])
+		r.engine.installLastRelease()
 	case upgrade:
 		r.engine.upgradePlugin()
 	case cableOut:

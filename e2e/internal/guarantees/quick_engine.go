@@ -164,8 +164,8 @@ func (q *quickEngine) inspect(name string) containerState {
 
 func (q *quickEngine) adminSocket() string { return q.plugin.adminSocket() }
 
-func (q *quickEngine) installRelease(commit string) {
-	q.plugin.program = filepath.Join(releasetest.Bundle(q.t, commit), "rootfs", "weft")
+func (q *quickEngine) installLastRelease() {
+	q.plugin.program = filepath.Join(releasetest.Bundle(q.t, releasetest.Last), "rootfs", "weft")
 	q.reinstallPlugin()
 }
 

@@ -1,4 +1,4 @@
-// Package releasetest builds earlier releases, for tests that upgrade a host, go back, or have hosts of two releases in
+// Package releasetest builds earlier releases, for tests that upgrade a host, or have hosts of two releases in
 // one cluster.
 //
 // It owns the programs that it built, and keeps them in WEFT_CACHE, like hack/engine.sh. It is never imported outside
@@ -33,8 +33,6 @@ const (
 	SecondStable = "2f853fcc"
 	// FirstStable is release 1.0.0.
 	FirstStable = "0bd4ab39"
-	// OldestInCluster is the oldest release whose hosts work in one cluster with those of this source.
-	OldestInCluster = "3d8bfdb"
 )
 
 // ForEach runs test as a parallel subtest for each commit.

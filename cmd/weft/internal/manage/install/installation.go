@@ -123,7 +123,8 @@ func (in Installation) replacePlugin(ctx context.Context, plugin *engine.Managed
 		in.Host.Warn(fmt.Sprintf("plugin %s is damaged: %v; the bundle replaces its files", in.Name, damage))
 	}
 	works := func(ctx context.Context) error { return in.Host.Await(ctx, settings.AdminSocket(plugin)) }
-	replace := steps.Step{Line: in.upgradeLine(), Do: func(ctx context.Context) error {
+	line := steps.Line("weft", "upgrade", "--plugin", in.Name, in.Bundle)
+	replace := steps.Step{Line: line, Do: func(ctx context.Context) error {
 		finish := in.Host.WatchRestart(ctx, plugin)
 		defer finish(ctx)
 		if err := upgrade.RunLocked(ctx, plugin, in.Bundle, works, in.Host.Warn); err != nil {
@@ -133,11 +134,6 @@ func (in Installation) replacePlugin(ctx context.Context, plugin *engine.Managed
 		return nil
 	}}
 	return planned, in.Host.Runner.Run(ctx, append(first, replace)...)
-}
-
-// upgradeLine returns the command that replaces the plugin with the bundle, whatever their versions are.
-func (in Installation) upgradeLine() string {
-	return steps.Line("weft", "upgrade", "--plugin", in.Name, in.Bundle)
 }
 
 func (in Installation) bundleConfig() ([]byte, error) {
