@@ -299,7 +299,7 @@ linters:
             - {pkg: github.com/weftnet/weft/internal/store, desc: "these are pure: text in, values out"}
         backends:
           list-mode: lax
-          files: ["**/driver/mode/*.go", "**/driver/conflict/*.go", "**/driver/internal/gateway/*.go", "**/driver/lease/*.go", "**/driver/internal/unclaimed/*.go", "!$test"]
+          files: ["**/driver/mode/*.go", "**/driver/conflict/*.go", "**/driver/internal/gateway/*.go", "**/driver/internal/request/dhcp_mtu_routes.go", "**/driver/internal/unclaimed/*.go", "!$test"]
           deny:
             - {pkg: github.com/weftnet/weft/internal/store, desc: "these are pure: records in, values out"}
             - {pkg: github.com/weftnet/weft/internal/plugin, desc: "these are pure: records in, values out"}

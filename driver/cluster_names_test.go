@@ -13,7 +13,7 @@ const namedOverlayOptions = `{"mode":"overlay","vni":"4242","dns":"true"}`
 func newNamingRig(t *testing.T) *rig {
 	t.Helper()
 	cluster := newFakeCluster()
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		cluster.configure(c)
 		c.LocalSpace = "local"
 		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return "db" }

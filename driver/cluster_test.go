@@ -188,7 +188,7 @@ func newSpanningRig(t *testing.T) (*rig, *fakeCluster) {
 func newSwarmRig(t *testing.T) (*rig, *fakeCluster) {
 	t.Helper()
 	c := newFakeCluster()
-	return newRigWith(t, func(conf *Config) {
+	return newRigWith(t, func(conf *testConfig) {
 		c.configure(conf)
 		conf.Swarm = c
 	}), c
@@ -199,7 +199,7 @@ func newFakeCluster() *fakeCluster {
 }
 
 // configure gives a driver the cluster, and mode overlay.
-func (c *fakeCluster) configure(conf *Config) {
+func (c *fakeCluster) configure(conf *testConfig) {
 	conf.Backends = maps.Clone(conf.Backends)
 	conf.Backends[record.ModeOverlay] = spanning{}
 	conf.Cluster = c
@@ -518,13 +518,13 @@ func TestAddressOfOtherHostIsRefusedExceptInSwarm(t *testing.T) {
 	c.elsewhere[netip.MustParseAddr("10.1.0.2")] = "other"
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
 	r.refused("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""), "10.1.0.2", "host other")
-	if host, ok := r.d.Elsewhere(netip.MustParsePrefix("10.1.0.0/24"))(netip.MustParseAddr("10.1.0.2")); host != "other" || !ok {
+	if host, ok := r.d.Elsewhere("", netip.MustParsePrefix("10.1.0.0/24"))(netip.MustParseAddr("10.1.0.2")); host != "other" || !ok {
 		t.Errorf("who has it elsewhere: %q", host)
 	}
 	r.must("CreateNetwork", createNetwork(swm1, "10.2.0.0/24", `{"mode":"overlay","vni":"5"}`))
 	c.elsewhere[netip.MustParseAddr("10.2.0.2")] = "other"
 	r.must("CreateEndpoint", createEndpoint(swm1, ep2, "10.2.0.2/24", ""))
-	if r.d.Elsewhere(netip.MustParsePrefix("10.2.0.0/24")) != nil || r.d.Elsewhere(netip.MustParsePrefix("10.3.0.0/24")) != nil {
+	if r.d.Elsewhere("", netip.MustParsePrefix("10.2.0.0/24")) != nil || r.d.Elsewhere("", netip.MustParsePrefix("10.3.0.0/24")) != nil {
 		t.Error("who has it elsewhere is asked of a swarm's network, or of none")
 	}
 	if e := r.d.networks[swm1].endpoints[ep2]; e.rec.Timestamp == 0 {
@@ -582,13 +582,13 @@ func TestCheckFreeRefusesAddressOfOtherHost(t *testing.T) {
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
 	pool := netip.MustParsePrefix("10.1.0.0/24")
 	c.elsewhere = map[netip.Addr]string{netip.MustParseAddr("10.1.0.2"): "two"}
-	if err := r.d.CheckFree(t.Context(), pool, netip.MustParseAddr("10.1.0.2")); err == nil || !strings.Contains(err.Error(), "in use on host two") {
+	if err := r.d.CheckFree(t.Context(), "", pool, netip.MustParseAddr("10.1.0.2")); err == nil || !strings.Contains(err.Error(), "in use on host two") {
 		t.Errorf("an address of another host: %v", err)
 	}
-	if err := r.d.CheckFree(t.Context(), pool, netip.MustParseAddr("10.1.0.3")); err != nil {
+	if err := r.d.CheckFree(t.Context(), "", pool, netip.MustParseAddr("10.1.0.3")); err != nil {
 		t.Errorf("an address that nobody has: %v", err)
 	}
-	if err := r.d.CheckFree(t.Context(), netip.MustParsePrefix("10.1.0.0/16"), netip.MustParseAddr("10.1.0.2")); err != nil {
+	if err := r.d.CheckFree(t.Context(), "", netip.MustParsePrefix("10.1.0.0/16"), netip.MustParseAddr("10.1.0.2")); err != nil {
 		t.Errorf("another pool: %v", err)
 	}
 }
@@ -600,7 +600,7 @@ func TestStaleAdvertisementIsIgnoredInSharedSpace(t *testing.T) {
 	for space, granted := range map[string]bool{"blue/": true, "blue/x": true, "/": false, "": false} {
 		t.Run("space "+space, func(t *testing.T) {
 			r, c := newSpanningRig(t)
-			r.d.ipam.Source = func(netip.Prefix) (netip.Prefix, string) { return netip.Prefix{}, space }
+			r.ipam.Source = func(netip.Prefix) (netip.Prefix, string) { return netip.Prefix{}, space }
 			r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
 			c.elsewhere = map[netip.Addr]string{netip.MustParseAddr("10.1.0.2"): "two"}
 			body := createEndpoint(net1, ep1, "10.1.0.2/24", "")
@@ -654,7 +654,7 @@ func TestRepeatedCreateEndpointIgnoresLaterMACConflict(t *testing.T) {
 func TestAdvertisementKeepsRangeAndAddressSpace(t *testing.T) {
 	c := &fakeCluster{elsewhere: map[netip.Addr]string{}, published: map[uint32]map[string]netip.Addr{}, vnis: map[string]uint32{}}
 	part := netip.MustParsePrefix("10.1.0.128/25")
-	r := newRigWith(t, func(conf *Config) {
+	r := newRigWith(t, func(conf *testConfig) {
 		conf.Backends = maps.Clone(conf.Backends)
 		conf.Backends["overlay"] = spanning{}
 		conf.Cluster = c

@@ -37,7 +37,7 @@ func (d *Driver) admitDNS(n record.Network, req wire.CreateNetworkRequest, moder
 		}
 	case d.names == nil:
 		return fmt.Errorf("option %s: only Docker knows the names of containers; %s", n.Options.DNSOption(), socketRemedy)
-	case d.dns != nil && !d.traits(n).Spans: // On an overlay, dns=true also serves other hosts, so a busy DNS port on this host is no error.
+	case !d.traits(n).Spans: // On an overlay, dns=true also serves other hosts, so a busy DNS port on this host is no error.
 		if err := d.dns.CheckPort(); err != nil {
 			return fmt.Errorf("option %s: %w", n.Options.DNSOption(), err)
 		}

@@ -14,14 +14,14 @@ func TestDNSOptionNeedsEngineSocket(t *testing.T) {
 	r := newRig(t)
 	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"dns":"true"}`), "option dns", "weft install --docker-socket")
 	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"names":"a.test=web"}`), "option names", "weft install --docker-socket")
-	r = newRigWith(t, func(c *Config) {
+	r = newRigWith(t, func(c *testConfig) {
 		c.Names = func(context.Context, string) ([]listing.Container, error) { return nil, nil }
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"dns":"true"}`))
 	if n := r.d.statusFromMemory().Networks[0]; n.Warning != "" {
 		t.Errorf("with the socket: %s", n.Warning)
 	}
-	r.change = func(*Config) {}
+	r.change = func(*testConfig) {}
 	r.restart()
 	if n := r.d.statusFromMemory().Networks[0]; n.Warning == "" || !strings.Contains(n.Remedy, "weft install --docker-socket") {
 		t.Errorf("without the socket: warning %q, remedy %q", n.Warning, n.Remedy)
@@ -31,7 +31,7 @@ func TestDNSOptionNeedsEngineSocket(t *testing.T) {
 // TestDNSFollowsContainerRename has a container that was started as web and renamed, and a new container named web.
 func TestDNSFollowsContainerRename(t *testing.T) {
 	listed := []listing.Container{{ID: "c1", Endpoint: ep1, Network: "shop", Names: []string{"web"}}}
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.Names = func(context.Context, string) ([]listing.Container, error) { return slices.Clone(listed), nil }
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"dns":"true"}`))

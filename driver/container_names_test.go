@@ -41,7 +41,7 @@ func (r *rig) awaitName(net, id, name string) {
 }
 
 func TestContainerNameComesFromAddressRequest(t *testing.T) {
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.RequestedBy = func(_ string, _ netip.Prefix, a netip.Addr) string {
 			return map[string]string{"10.1.0.2": "web"}[a.String()]
 		}
@@ -57,7 +57,7 @@ func TestContainerNameComesFromAddressRequest(t *testing.T) {
 // TestContainerNameIsPolledFromEngineSocket has an engine that lists the container only at the third query.
 func TestContainerNameIsPolledFromEngineSocket(t *testing.T) {
 	var requests atomic.Int32
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.Names = func(context.Context, string) ([]listing.Container, error) {
 			if requests.Add(1) < 3 {
 				return nil, nil

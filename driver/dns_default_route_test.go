@@ -28,7 +28,7 @@ func TestDNSDefaultRouteNeedsSettingAndOwnServers(t *testing.T) {
 		"egress=none":              {true, `{"egress":"none"}`, withDNS(plain), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRigWith(t, func(config *Config) { config.DNSDefaultRoute = c.setting })
+			r := newRigWith(t, func(config *testConfig) { config.DNSDefaultRoute = c.setting })
 			r.must("CreateNetwork", createDual(c.options))
 			r.must("CreateEndpoint", c.endpoint)
 			var answer struct {
@@ -53,7 +53,7 @@ func TestDNSDefaultRouteNeedsSettingAndOwnServers(t *testing.T) {
 
 // With a gateway, the engine asks for the ports that weft has published at Join, and later gives them to another network.
 func TestPublishedPortsFollowDNSDefaultRoute(t *testing.T) {
-	r := newRigWith(t, func(c *Config) { c.DNSDefaultRoute = true })
+	r := newRigWith(t, func(c *testConfig) { c.DNSDefaultRoute = true })
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", egressAllow))
 	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
 	port := binding(6, 80, "", 8080, 8080)

@@ -26,7 +26,7 @@
 // Pure functions have packages of their own. Package record parses options, and request the rest of the engine's
 // requests. Package mode defines what each mode does. Package parent finds the links under a network on a LAN, and
 // gateway its gateway. Package publish chooses the host ports of a container.
-// Package lease decides which settings of a DHCP server a container gets. Package conflict reports which networks
+// Package conflict reports which networks
 // cannot coexist. Package unclaimed finds kernel objects without a record. Package status describes networks and
 // endpoints to people.
 //
@@ -78,7 +78,7 @@
 //
 // # Entry points
 //
-// [New], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.WatchNames],
-// [Driver.WatchHealth], [Driver.FollowForwardChains], [Driver.Register], [Driver.Reconcile], [Driver.Status], [Driver.Subnets],
+// [New], [Driver.SetIPAM], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.WatchNames],
+// [Driver.WatchHealth], [Driver.FollowForwardChains], [Driver.Register], [Driver.Reconcile], [Driver.Status], [Driver.NetworksWith],
 // [Driver.CheckFree], [Driver.FollowOwnership].
 package driver

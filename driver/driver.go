@@ -31,7 +31,7 @@ import (
 
 // Driver is the network driver. The package comment has the order of its locks.
 type Driver struct {
-	// These fields do not change after New.
+	// These fields do not change after New and SetIPAM.
 	nets, eps          records
 	kernel             kernel
 	backends           map[string]mode.Backend
@@ -211,9 +211,7 @@ func (d *Driver) newNetwork(rec record.Network) *network {
 		probed: map[netip.Addr]time.Time{}, deferredProbes: map[netip.Addr]time.Time{}, poolIDs: map[netip.Prefix]string{},
 	}
 	n.keepTime = savedports.DefaultTime
-	if d.routed != nil {
-		n.routedVNI = rec.RoutedVNI()
-	}
+	n.routedVNI = rec.RoutedVNI()
 	n.table.Store(mode.Policy(rec, s))
 	return n
 }

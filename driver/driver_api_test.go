@@ -15,7 +15,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/datapath"
 )
 
 // TestDriverServesRecordedCallsOfThreeEngineVersions replays a container's life cycle as recorded from Docker 20.10, 28
@@ -172,11 +171,11 @@ func TestCreateNetworkRefusesUsedSubnetOrBridge(t *testing.T) {
 	if got, want := strings.Join(r.records(), " "), "network/"+net1; got != want {
 		t.Errorf("records %s, want %s", got, want)
 	}
-	if ids := r.d.Subnets(netip.MustParsePrefix("10.1.0.0/24")); !slices.Equal(ids, []string{net1}) {
+	if ids := r.d.NetworksWith("", netip.MustParsePrefix("10.1.0.0/24")); !slices.Equal(ids, []string{net1}) {
 		t.Errorf("Subnets says %q", ids)
 	}
 	for _, other := range []string{"10.3.0.0/24", "10.1.0.128/25", "10.0.0.0/8"} {
-		if ids := r.d.Subnets(netip.MustParsePrefix(other)); len(ids) > 0 {
+		if ids := r.d.NetworksWith("", netip.MustParsePrefix(other)); len(ids) > 0 {
 			t.Errorf("Subnets says that %s is that of %q", other, ids)
 		}
 	}
@@ -190,11 +189,11 @@ func TestCreateNetworkRefusesUsedSubnetOrBridge(t *testing.T) {
 		r.refused("CreateNetwork", createNetwork(strings.Repeat("5", 64), "10.5.0.0/24", options),
 			"to share that LAN, use -o parent=eth0; else choose another --subnet")
 	}
-	if ids := r.d.Subnets(netip.MustParsePrefix("10.3.0.0/24")); !slices.Equal(ids, []string{net2, net3}) {
+	if ids := r.d.NetworksWith("", netip.MustParsePrefix("10.3.0.0/24")); !slices.Equal(ids, []string{net2, net3}) {
 		t.Errorf("Subnets says %q", ids)
 	}
 	for _, none := range []string{"10.4.0.0/24", "10.3.0.0/25"} {
-		if ids := r.d.Subnets(netip.MustParsePrefix(none)); len(ids) > 0 {
+		if ids := r.d.NetworksWith("", netip.MustParsePrefix(none)); len(ids) > 0 {
 			t.Errorf("Subnets says that %s is that of %q", none, ids)
 		}
 	}
@@ -592,8 +591,8 @@ func TestAbandonedNetworkReleasesItsSubnet(t *testing.T) {
 func TestDHCPRequestForChosenMACHoldsNoLock(t *testing.T) {
 	var r *rig
 	var requests []string
-	r = newRigWith(t, func(c *Config) {
-		c.SetDHCPClient = func(_ context.Context, _ string, pool netip.Prefix, a netip.Addr, mac datapath.MAC, _ map[string]string) error {
+	r = newRigWith(t, func(c *testConfig) {
+		c.SetDHCPClient = func(_ context.Context, _ string, pool netip.Prefix, a netip.Addr, mac [6]byte, _ map[string]string) error {
 			requests = append(requests, fmt.Sprint(pool, " ", a, " ", mac))
 			for name, l := range map[string]interface {
 				TryLock() bool

@@ -84,8 +84,8 @@ func benchDriver(b *testing.B, existing int) *Driver {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = s.Close() })
-	d, err := New(Config{Networks: s, Endpoints: s, Kernel: newFakeKernel(&faults{}), Backends: map[string]mode.Backend{"bridge": mode.Bridge{}},
-		Host: newFakeHost(newFakeKernel(&faults{}), 1500), IPAM: otherIPAM(), Log: quiet()})
+	d, err := withFakes(Config{Networks: s, Endpoints: s, Kernel: newFakeKernel(&faults{}), Backends: map[string]mode.Backend{"bridge": mode.Bridge{}},
+		Host: newFakeHost(newFakeKernel(&faults{}), 1500), Log: quiet()}).newDriver()
 	if err != nil {
 		b.Fatal(err)
 	}

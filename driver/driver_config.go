@@ -12,14 +12,11 @@ import (
 	"github.com/weftnet/weft/driver/internal/lastgroups"
 	"github.com/weftnet/weft/driver/internal/savedpolicy"
 	"github.com/weftnet/weft/driver/internal/savedports"
-	"github.com/weftnet/weft/driver/lease"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/listing"
-	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/internal/store"
 )
 
@@ -33,6 +30,10 @@ type records interface {
 
 // kernel is the driver's view of the kernel.
 type kernel interface {
+	hostAccessKernel
+	kernelLimits
+	linkIndexer
+
 	Ensure(ctx context.Context, s datapath.State) ([]string, error)
 	Remove(ctx context.Context, s datapath.State) error
 	// Exchange adds elements and removes others, in one transaction.
@@ -70,6 +71,8 @@ type host interface {
 	// Addressed returns the host's addresses with their subnets, by interface. If prefixes are given, it returns only
 	// the addresses whose subnet overlaps one of them.
 	Addressed(ctx context.Context, in ...netip.Prefix) (map[string][]netip.Prefix, error)
+	// LANInterface returns the interface of the LAN with one of the subnets, or without subnets that of the default route.
+	LANInterface(ctx context.Context, subnets ...netip.Prefix) (string, error)
 	// Routers returns the routers of the host's default routes through a link.
 	Routers(ctx context.Context, link string) ([]netip.Addr, error)
 }
@@ -101,28 +104,22 @@ type Config struct {
 		host
 		lan
 	}
-	// PacedLAN probes and announces within the rate limit. If it is nil, Host probes each address in full, and announces
-	// at once.
+	// PacedLAN probes and announces within the rate limit.
 	PacedLAN pacedLAN
-	// ProbeWithScan is ignored: Host or PacedLAN probes each address.
-	//
-	// Deprecated: weft scans no addresses, because a switch may shut the port for it.
-	ProbeWithScan func(ctx context.Context, link string, a netip.Addr, next datapath.ScanTargets) (datapath.ProbeResult, error)
-	// Links lists the host's links. If it is nil, networks know their parents by name alone.
+	// Links lists the host's links.
 	Links func(context.Context) ([]datapath.LinkFacts, error)
-	// OnLinkPrefixes lists the IPv6 prefixes of the host's links. If it is nil, only private addresses count as lan.
+	// OnLinkPrefixes lists the IPv6 prefixes of the host's links.
 	OnLinkPrefixes func(context.Context) ([]netip.Prefix, error)
-	// RemoveSubInterface deletes the sub-interface of a parent that has an address in a container. It is required only
-	// with [IPAM.Ownership].
+	// RemoveSubInterface deletes the sub-interface of a parent that has an address in a container.
 	RemoveSubInterface func(ctx context.Context, parent string, a netip.Addr) error
 	// HostName selects this host's value in per-host options, such as parent=host1:eth0,host2:ens3.
 	HostName string
 	Cluster  cluster // Cluster is nil if no mode spans hosts.
-	// CheckNewOverlay returns why this host takes no new network that spans hosts. It may be nil.
+	// CheckNewOverlay returns why this host takes no new network that spans hosts.
 	CheckNewOverlay func() error
-	// RoutedGroups is nil if the groups of routed networks hold on this host only.
+	// RoutedGroups exchanges the policy groups of routed networks with other hosts.
 	RoutedGroups routedGroups
-	// PublishSavedPolicies advertises the policies of a swarm's overlays that this node no longer has. It may be nil.
+	// PublishSavedPolicies advertises the policies of a swarm's overlays that this node no longer has.
 	PublishSavedPolicies func([]record.Network)
 	// Swarm is nil if networks are local to this host (scope local).
 	Swarm allocator
@@ -131,17 +128,16 @@ type Config struct {
 	BootID string
 	// EngineRunning reports whether an engine is seen that has completed its start.
 	EngineRunning func() bool
-	IPAM
-	// Egress serves the containers of networks with egress_allow; nil if no mode supports that.
+	// Egress serves the containers of networks with egress_allow.
 	Egress egress
-	// Discovery relays service discovery for networks with the option discovery; nil if no mode supports it.
+	// Discovery relays service discovery for networks with the option discovery.
 	Discovery discovery
-	// DNS is the name server for networks with dns=true; nil if there is none.
+	// DNS is the name server for networks with dns=true.
 	DNS nameServer
 	// Names queries the engine for the running containers on a network; nil if the plugin does not have the engine's
 	// socket.
 	Names func(ctx context.Context, network string) ([]listing.Container, error)
-	// HasAddress reports whether the host has an address now. If it is nil, no published port is reported as waiting.
+	// HasAddress reports whether the host has an address now.
 	HasAddress func(netip.Addr) bool
 	// RecordsLost reports that endpoint records of this boot existed and are lost. An address
 	// without an endpoint may then belong to a running container.
@@ -160,72 +156,7 @@ type Config struct {
 	Log             logrus.FieldLogger
 }
 
-// IPAM connects the driver to the address management. Networks on different LANs may have the same subnet, so the
-// argument lan names the network's LAN: see [mode.Traits]. For a tenant's network, it names the tenant instead.
-type IPAM struct {
-	// TenantOfNewNetwork returns the tenant for which the engine has just requested a subnet, or "". PoolsOf returns
-	// the pools of a tenant. Both are nil if the IPAM has no tenants.
-	TenantOfNewNetwork func(ctx context.Context, addressSpace string, subnet netip.Prefix) (string, error)
-	PoolsOf            func(tenant string) TenantPools
-	// MACOf returns the MAC address that belongs to an address of a subnet, if any.
-	MACOf func(lan string, subnet netip.Prefix, a netip.Addr) (datapath.MAC, bool)
-	// SetDHCPClient tells the IPAM the MAC address that the user chose for an IP address, zero if none, and the options
-	// that the DHCP server is to receive.
-	SetDHCPClient func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, mac datapath.MAC, dhcpOptions map[string]string) error
-	// LeasePending reports whether an endpoint may have an address only after SetDHCPClient has succeeded. It may be nil.
-	LeasePending func(lan string, subnet netip.Prefix, a netip.Addr) bool
-	// SetContainerName passes on the name of the container that has an address, for the DHCP server. It does not wait
-	// for the server.
-	SetContainerName func(ctx context.Context, lan string, subnet netip.Prefix, a netip.Addr, name string) error
-	// DHCPSettings returns the settings that a DHCP server sent with an address of a subnet.
-	DHCPSettings func(lan string, subnet netip.Prefix, a netip.Addr) (lease.Settings, bool)
-	// LeaseState describes the lease of an address. It may be nil.
-	LeaseState func(lan string, subnet netip.Prefix, a netip.Addr) probehint.LeaseState
-	// Served reports whether an address server grants the addresses of a subnet. It does not block. If Served is nil,
-	// no subnet has an address server.
-	Served func(subnet netip.Prefix) bool
-	// ServerGateway returns the gateway that the address server of a subnet names, or the zero Addr.
-	ServerGateway func(subnet netip.Prefix) netip.Addr
-	// Bind tells the address server, if there is one, which endpoint has an address of a subnet, and returns the
-	// server's labels. chosenMAC means that the user gave the MAC address.
-	Bind func(ctx context.Context, q ipamapi.Request, chosenMAC bool) (map[string]string, error)
-	// Assigned passes on which endpoint has an address, and its MAC address unless that is
-	// zero. It does not block.
-	Assigned func(lan string, subnet netip.Prefix, a netip.Addr, endpointID string, mac datapath.MAC)
-	// RequestedBy returns the name of the container for which the engine has just requested an address, or "" if the
-	// engine did not say.
-	RequestedBy func(lan string, subnet netip.Prefix, a netip.Addr) string
-	// NameOf returns the name of the container that has an address, or "". It may be nil.
-	NameOf func(lan string, subnet netip.Prefix, a netip.Addr) string
-	// Ownership returns the name of the other host that has come to own an assigned address, or "". unconfirmed means
-	// that the owner is not known yet. If Ownership is nil, all addresses are this host's.
-	Ownership func(lan string, subnet netip.Prefix, a netip.Addr) (newOwner string, unconfirmed bool)
-	// KeepTime returns the IPAM option keep of a subnet, if it is set. If KeepTime is nil, no subnet has the option.
-	KeepTime func(lan string, subnet netip.Prefix) (time.Duration, bool)
-	// CheckNewNetwork returns an error if the IPAM options of a new network do not mean what they seem to, or do not
-	// suit its LAN. It may be nil.
-	CheckNewNetwork func(addressSpace, lan string, subnet netip.Prefix) error
-	// Chosen reports whether the subnet and the gateway of a network were chosen automatically.
-	// ours is false if another IPAM assigned them.
-	Chosen func(pool netip.Prefix, gateway netip.Addr) (subnet, address, ours bool)
-	// Source returns the range of a pool from which only this host assigns addresses, and the pool's address space. The
-	// range is zero if another IPAM assigns them, or if other hosts share the pool.
-	Source func(pool netip.Prefix) (alone netip.Prefix, space string)
-	// LocalSpace is the address space by which CreateNetwork shows that a node's pool is from this IPAM.
-	LocalSpace string
-	// SolePool returns the pool ID of a subnet, and PoolOfAddress that of a new endpoint's address. Both return "" unless
-	// the ID is certain.
-	SolePool      func(lan string, subnet netip.Prefix) string
-	PoolOfAddress func(lan string, subnet netip.Prefix, a netip.Addr) string
-	// ReleaseStalePool releases a pool and its addresses in place of the engine, unless another network may have the
-	// pool. RestoreReservation adds one of the returned reservations to a pool, if that has its address.
-	ReleaseStalePool   func(ctx context.Context, poolID string, auxiliary []netip.Addr) (reservations []string, released bool)
-	RestoreReservation func(ctx context.Context, poolID, reservation string)
-	// EndingReservations returns the reservations that ReleaseStalePool would return. It may be nil.
-	EndingReservations func(poolID string) []string
-}
-
-// New returns a Driver without networks. Recover loads them.
+// New returns a Driver without networks. Call [Driver.SetIPAM] next, and then [Driver.Recover], which loads them.
 func New(c Config) (*Driver, error) {
 	switch {
 	case c.Networks == nil || c.Endpoints == nil:
@@ -247,7 +178,7 @@ func New(c Config) (*Driver, error) {
 		links: c.Links, onLinkPrefixes: c.OnLinkPrefixes, pacedLAN: c.PacedLAN, reconcileDue: make(chan struct{}, 1),
 		removeSubInterface: c.RemoveSubInterface, ownershipDue: make(chan struct{}, 1),
 		hasAddress: c.HasAddress, hostName: c.HostName, lan: c.Host, cluster: c.Cluster, swarm: c.Swarm, egress: c.Egress,
-		ipam: c.IPAM, log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: clock.Now, started: clock.Now(),
+		log: c.Log, damaged: c.Damaged, recordsLost: c.RecordsLost, now: clock.Now, started: clock.Now(),
 		networks: map[string]*network{}, siblings: map[string][]*endpoint{}, lingers: map[datapath.MAC]time.Time{},
 		announcements: make(chan announcement, maxAnnouncements), deletions: make(chan deletion, maxDeletions),
 		discovery: c.Discovery, dns: c.DNS, names: c.Names, namesDue: make(chan struct{}, 1),
@@ -255,9 +186,6 @@ func New(c Config) (*Driver, error) {
 		hookDue: c.HookDue, hostFirewall: c.HostFirewall, hostBinding: c.HostBinding, dnsDefaultRoute: c.DNSDefaultRoute, routed: c.RoutedGroups,
 		bootID: c.BootID, engineRunning: c.EngineRunning, checkNewOverlay: c.CheckNewOverlay,
 		publishPolicies: c.PublishSavedPolicies,
-	}
-	if d.pacedLAN == nil {
-		d.pacedLAN = plainLAN{c.Host}
 	}
 	d.lastGroups = lastgroups.New(c.Networks, d.hasNetwork)
 	d.savedPolicies = savedpolicy.New(c.Networks)

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weftnet/weft/driver/lease"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/lanlink"
 )
 
 // fakeKernel simulates the kernel's network objects in maps.
@@ -574,6 +574,14 @@ func (k *fakeKernel) LiftGuard(_ context.Context, needed func() (v4, v6 bool)) e
 
 func (k *fakeKernel) Refused(context.Context) (map[string]map[string]uint64, error) { return nil, nil }
 
+func (*fakeKernel) SetHostAccess(context.Context, datapath.HostAccess) error { return nil }
+func (*fakeKernel) PruneHostAccess(context.Context) error                    { return nil }
+func (*fakeKernel) LANInterfaces(context.Context) ([]string, error)          { return nil, nil }
+func (*fakeKernel) Rootless() bool                                           { return false }
+func (*fakeKernel) WritesPackets() bool                                      { return true }
+func (*fakeKernel) LinkIndex(string) (int, error)                            { return 0, nil }
+func (*fakeKernel) HasLinkIndex(int) (bool, error)                           { return true, nil }
+
 func (k *fakeKernel) Guarded() (v4, v6 bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -745,6 +753,20 @@ func (h *fakeHost) Addressed(_ context.Context, in ...netip.Prefix) (map[string]
 	return out, nil
 }
 
+// LANInterface takes every link with an address, and the uplink, for a connected network card.
+func (h *fakeHost) LANInterface(_ context.Context, subnets ...netip.Prefix) (string, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	cards := lanlink.Host{Defaults: []string{h.uplink}}
+	for name, list := range h.addressed {
+		cards.Links = append(cards.Links, lanlink.Link{Name: name, Ethernet: true, Carrier: true, Addrs: list})
+	}
+	if _, listed := h.addressed[h.uplink]; !listed && h.uplink != "" {
+		cards.Links = append(cards.Links, lanlink.Link{Name: h.uplink, Ethernet: true, Carrier: true})
+	}
+	return cards.Choose(subnets...)
+}
+
 func (h *fakeHost) Routers(_ context.Context, link string) ([]netip.Addr, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -847,22 +869,4 @@ func (c *fakeClock) pass(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.at = c.at.Add(d)
-}
-
-// otherIPAM returns an IPAM that provides no information about its addresses.
-func otherIPAM() IPAM {
-	return IPAM{
-		MACOf: func(string, netip.Prefix, netip.Addr) (datapath.MAC, bool) { return datapath.MAC{}, false },
-		SetDHCPClient: func(context.Context, string, netip.Prefix, netip.Addr, datapath.MAC, map[string]string) error {
-			return nil
-		},
-		SetContainerName: func(context.Context, string, netip.Prefix, netip.Addr, string) error {
-			return nil
-		},
-		DHCPSettings: func(string, netip.Prefix, netip.Addr) (lease.Settings, bool) { return lease.Settings{}, false },
-		Assigned:     func(string, netip.Prefix, netip.Addr, string, datapath.MAC) {},
-		RequestedBy:  func(string, netip.Prefix, netip.Addr) string { return "" },
-		Chosen:       func(netip.Prefix, netip.Addr) (_, _, _ bool) { return false, false, false },
-		Source:       func(netip.Prefix) (netip.Prefix, string) { return netip.Prefix{}, "/" },
-	}
 }

@@ -12,8 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/weftnet/weft/driver/lease"
-	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
@@ -122,6 +121,13 @@ func (h queryFaultHost) Addressed(ctx context.Context, in ...netip.Prefix) (map[
 	return h.fakeHost.Addressed(ctx, in...)
 }
 
+func (h queryFaultHost) LANInterface(ctx context.Context, subnets ...netip.Prefix) (string, error) {
+	if err := h.q.fail("LANInterface"); err != nil {
+		return "", err
+	}
+	return h.fakeHost.LANInterface(ctx, subnets...)
+}
+
 func (h queryFaultHost) Routers(ctx context.Context, link string) ([]netip.Addr, error) {
 	if err := h.q.fail("Routers"); err != nil {
 		return nil, err
@@ -181,7 +187,7 @@ func withRequestBody(acts []act, method, body string) []act {
 type queryFaultRig struct {
 	*rig
 	q    *queryFaults
-	conf Config // conf is the configuration of the driver's last start.
+	conf testConfig // conf is the configuration of the driver's last start.
 }
 
 func newQueryFaultRig(t *testing.T, q *queryFaults) *queryFaultRig {
@@ -190,7 +196,7 @@ func newQueryFaultRig(t *testing.T, q *queryFaults) *queryFaultRig {
 	cluster := newFakeCluster()
 	q.disarm()
 	ready := false
-	r.rig = newMemoryRig(t, func(c *Config) {
+	r.rig = newMemoryRig(t, func(c *testConfig) {
 		if !ready { // Set up the host only once, before the driver's first start.
 			h := c.Host.(*fakeHost)
 			h.bridge("br0", "10.1.0.1/24", "fd00:1::1/64")
@@ -203,8 +209,8 @@ func newQueryFaultRig(t *testing.T, q *queryFaults) *queryFaultRig {
 		c.Endpoints = queryFaultStore{c.Endpoints.(faultyStore), q}
 		c.Kernel = queryFaultKernel{c.Kernel.(*fakeKernel), q}
 		c.Host = queryFaultHost{c.Host.(*fakeHost), q}
-		c.DHCPSettings = func(_ string, p netip.Prefix, a netip.Addr) (lease.Settings, bool) {
-			return lease.Settings{MTU: 1400, Routes: []record.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"),
+		c.DHCPSettings = func(_ string, p netip.Prefix, a netip.Addr) (allocation.DHCPSettings, bool) {
+			return allocation.DHCPSettings{MTU: 1400, Routes: []allocation.Route{{Destination: netip.MustParsePrefix("10.9.0.0/16"),
 				NextHop: netip.MustParseAddr("10.1.0.254")}}}, a.Is4()
 		}
 		r.conf = *c

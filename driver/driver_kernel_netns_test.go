@@ -33,6 +33,7 @@ import (
 type machine struct {
 	t         testing.TB
 	d         *Driver
+	ipam      *ipamAnswers // ipam has the answers that d gets. Each start replaces it.
 	kernel    *realkernel.Kernel
 	nets, eps *store.Bolt
 	faults    *faults   // faults is nil if no step is made to fail.
@@ -79,13 +80,17 @@ func (h *machine) start() {
 		h.t.Fatal(err)
 	}
 	h.kernel = k
-	conf := Config{Networks: h.nets, Endpoints: h.eps, Kernel: k, Backends: allBackends(), Host: k, Links: k.Links, IPAM: otherIPAM(), Log: quiet()}
+	conf := withFakes(Config{Networks: h.nets, Endpoints: h.eps, Kernel: k, Backends: allBackends(), Host: k, Log: quiet()})
+	conf.Links = k.Links
 	conf.OnLinkPrefixes = k.OnLinkPrefixes
-	conf.RoutedGroups = h.routed
+	if h.routed != nil {
+		conf.RoutedGroups = h.routed
+	}
 	if h.faults != nil {
 		conf.Networks, conf.Endpoints, conf.Kernel = faultyStore{h.nets, h.faults}, faultyStore{h.eps, h.faults}, killableKernel{k, h.faults}
 	}
-	h.d, err = New(conf)
+	h.ipam = conf.ipamAnswers
+	h.d, err = conf.newDriver()
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -40,6 +40,7 @@ import (
 type rig struct {
 	t       *testing.T
 	d       *Driver
+	ipam    *ipamAnswers // ipam has the answers that d gets. Each start replaces it.
 	kernel  *fakeKernel
 	host    *fakeHost
 	cluster *fakeCluster // cluster is set by newSpanningRig.
@@ -48,7 +49,7 @@ type rig struct {
 	log     *logtest.Hook
 	logger  *logrus.Logger
 
-	change    func(*Config)
+	change    func(*testConfig)
 	nets, eps records
 	inMemory  bool // inMemory is set by newMemoryRig.
 	send      func(method, body string) (string, error)
@@ -61,11 +62,11 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	t.Helper()
-	return newRigWith(t, func(*Config) {})
+	return newRigWith(t, func(*testConfig) {})
 }
 
 // newRigWith lets the caller change the driver's configuration at each start.
-func newRigWith(t *testing.T, change func(*Config)) *rig {
+func newRigWith(t *testing.T, change func(*testConfig)) *rig {
 	t.Helper()
 	dir := t.TempDir()
 	r := &rig{t: t, change: change, nets: openStore(t, filepath.Join(dir, "weft.db")), eps: openStore(t, filepath.Join(dir, "run.db"))}
@@ -75,7 +76,7 @@ func newRigWith(t *testing.T, change func(*Config)) *rig {
 
 // newMemoryRig is newRigWith for exhaustive fault tests, which need thousands of rigs. Its stores are maps, and its
 // calls reach the protocol's handlers without a socket.
-func newMemoryRig(t *testing.T, change func(*Config)) *rig {
+func newMemoryRig(t *testing.T, change func(*testConfig)) *rig {
 	t.Helper()
 	r := &rig{t: t, change: change, nets: newMemoryStore(), eps: newMemoryStore(), inMemory: true}
 	r.boot()
@@ -118,15 +119,15 @@ func openStore(tb testing.TB, path string) *store.Bolt {
 
 func (r *rig) start() {
 	r.t.Helper()
-	conf := Config{
+	conf := withFakes(Config{
 		Networks: faultyStore{r.nets, r.faults}, Endpoints: faultyStore{r.eps, r.faults}, Kernel: r.kernel,
 		Backends: allBackends(),
 		Host:     r.host,
-		IPAM:     otherIPAM(),
 		Log:      r.logger,
-	}
+	})
 	r.change(&conf)
-	d, err := New(conf)
+	r.ipam = conf.ipamAnswers
+	d, err := conf.newDriver()
 	if err != nil {
 		r.t.Fatal(err)
 	}

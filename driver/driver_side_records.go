@@ -61,7 +61,7 @@ var networkSideRecords = []networkSideRecord{
 	{
 		prefix:   parentPrefix,
 		decode:   func(n *network, r store.Record) error { return store.Decode(r.Key, r.Value, &n.parentID) },
-		mayExist: func(d *Driver, n *network) bool { return n.traits.Parent && d.links != nil },
+		mayExist: func(_ *Driver, n *network) bool { return n.traits.Parent },
 	},
 	{
 		prefix: record.SwarmNetworkPrefix,

@@ -56,7 +56,7 @@ func (r *rig) wantState(when, want string) {
 	if err != nil || len(s.Endpoints) != 1 || s.Endpoints[0].State != want {
 		r.t.Errorf("%s: status %+v, %v, want %s", when, s.Endpoints, err, want)
 	}
-	used, _ := r.d.Used(netip.MustParsePrefix("10.1.0.0/24"))
+	used, _ := r.d.Used("", netip.MustParsePrefix("10.1.0.0/24"))
 	if is := used(netip.MustParseAddr("10.1.0.2")) != ""; is != (want != "lost") {
 		r.t.Errorf("%s: its address counts as used: %v", when, is)
 	}
@@ -346,13 +346,13 @@ func TestContainerStoppedWhilePluginIsDownFreesPort(t *testing.T) {
 	r.kernel.mu.Unlock()
 	r.start()
 	r.idle()
-	if r.d.Holds(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")) {
+	if r.d.Holds(t.Context(), "", netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")) {
 		t.Error("it still has its address")
 	}
 	r.must("CreateEndpoint", createEndpoint(net1, ep3, "10.1.0.2/24", "fd00:1::2/64"))
 	r.must("Join", joinBody(net1, ep3))
 	r.must("ProgramExternalConnectivity", program(net1, ep3, binding(6, 80, "", 8080, 8080)))
-	if !r.d.Holds(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")) {
+	if !r.d.Holds(t.Context(), "", netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")) {
 		t.Error("it does not have its address")
 	}
 	r.idle()
@@ -380,7 +380,7 @@ func TestHoldsIgnoresContainersThatHaveStopped(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRunningRig(t)
 			c.do(r)
-			if got := r.d.Holds(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")); got != c.want {
+			if got := r.d.Holds(t.Context(), "", netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2")); got != c.want {
 				t.Errorf("a container has the address: %t, want %t", got, c.want)
 			}
 			r.must("DeleteEndpoint", ids(net1, ep1))
@@ -397,7 +397,7 @@ func TestEndpointThatLeftBeforeRestartUsesNoAddress(t *testing.T) {
 	r.must("Join", ids(net1, ep1))
 	r.must("Leave", ids(net1, ep1))
 	user := func() string {
-		used, _ := r.d.Used(netip.MustParsePrefix("10.1.0.0/24"))
+		used, _ := r.d.Used("", netip.MustParsePrefix("10.1.0.0/24"))
 		return used(netip.MustParseAddr("10.1.0.2"))
 	}
 	if user() == "" {

@@ -21,7 +21,7 @@ const (
 	maxFollowed = 32
 )
 
-// hostAccessKernel is a kernel that can lead containers to the host without routes.
+// hostAccessKernel leads containers to the host without routes.
 type hostAccessKernel interface {
 	SetHostAccess(ctx context.Context, x datapath.HostAccess) error
 	PruneHostAccess(ctx context.Context) error
@@ -58,12 +58,11 @@ func (n *network) withParentAddresses(rec record.Endpoint) record.Endpoint {
 
 // syncAllHostAccess calls syncHostAccess for all networks. No lock is held.
 func (d *Driver) syncAllHostAccess(ctx context.Context) error {
-	k, ok := d.kernel.(hostAccessKernel)
-	if !ok || d.restoring() {
+	if d.restoring() {
 		return nil
 	}
 	d.lanInterfaces.Store(nil)
-	err := k.PruneHostAccess(ctx)
+	err := d.kernel.PruneHostAccess(ctx)
 	d.mu.Lock()
 	networks := filter(slices.Collect(maps.Values(d.networks)), func(n *network) bool { return !n.deleting })
 	d.mu.Unlock()
@@ -82,12 +81,8 @@ func (d *Driver) updateHostAccess(ctx context.Context, n *network) {
 
 // syncHostAccess leads the network's present containers to the host's present addresses.
 func (d *Driver) syncHostAccess(ctx context.Context, n *network) error {
-	k, ok := d.kernel.(hostAccessKernel)
-	if !ok {
-		return nil
-	}
 	if !n.traits.Parent {
-		return d.syncGatewayAccess(ctx, k, n)
+		return d.syncGatewayAccess(ctx, n)
 	}
 	if n.traits.Routed { // In ipvlan's layer 3 modes, the host routes all packets anyway.
 		return nil
@@ -104,20 +99,20 @@ func (d *Driver) syncHostAccess(ctx context.Context, n *network) error {
 	var addrs []netip.Prefix
 	if rec.Options.HostAccess && len(endpoints) > 0 {
 		var err error
-		if addrs, err = d.reachableHostAddrs(ctx, k, rec); err != nil {
+		if addrs, err = d.reachableHostAddrs(ctx, rec); err != nil {
 			return err
 		}
 	}
-	return k.SetHostAccess(ctx, hostAccessOf(rec, endpoints, addrs))
+	return d.kernel.SetHostAccess(ctx, hostAccessOf(rec, endpoints, addrs))
 }
 
 // reachableHostAddrs returns the addresses at which a network's containers reach the host directly: those of the engine's
 // bridge, of the parent, and of the host's own LAN. The host replies directly, so a router between a VLAN and that LAN
 // would see only half of each connection.
-func (d *Driver) reachableHostAddrs(ctx context.Context, k hostAccessKernel, n record.Network) (addrs []netip.Prefix, err error) {
+func (d *Driver) reachableHostAddrs(ctx context.Context, n record.Network) (addrs []netip.Prefix, err error) {
 	lans := d.lanInterfaces.Load()
 	if lans == nil {
-		found, err := k.LANInterfaces(ctx)
+		found, err := d.kernel.LANInterfaces(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -167,7 +162,7 @@ func hostAccessOf(n record.Network, endpoints []record.Endpoint, host []netip.Pr
 
 // syncGatewayAccess lets the containers of a routed network resolve their gateway, which is a /32 like the addresses of
 // a host sub-interface.
-func (d *Driver) syncGatewayAccess(ctx context.Context, k hostAccessKernel, n *network) error {
+func (d *Driver) syncGatewayAccess(ctx context.Context, n *network) error {
 	d.mu.Lock()
 	routed := n.rec.Options.RouteTable != 0
 	d.mu.Unlock()
@@ -185,7 +180,7 @@ func (d *Driver) syncGatewayAccess(ctx context.Context, k hostAccessKernel, n *n
 			x.Own = append(x.Own, p.Addr())
 		}
 	}
-	return k.SetHostAccess(ctx, x)
+	return d.kernel.SetHostAccess(ctx, x)
 }
 
 func macsByAddress(endpoints []record.Endpoint) map[netip.Addr]datapath.MAC {

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func bindToLoopback(c *Config) { c.HostBinding = netip.MustParseAddr("127.0.0.1") }
+func bindToLoopback(c *testConfig) { c.HostBinding = netip.MustParseAddr("127.0.0.1") }
 
 func (r *rig) wantHostBinding(id, want string) {
 	r.t.Helper()
@@ -45,7 +45,7 @@ func TestNetworkAndSuccessorKeepHostBindingWhenSettingChanges(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			setting := c.first
-			r := newMemoryRig(t, func(config *Config) { config.HostBinding = setting })
+			r := newMemoryRig(t, func(config *testConfig) { config.HostBinding = setting })
 			create := createNetwork(net1, "10.1.0.0/24", "")
 			r.must("CreateNetwork", create)
 			setting = c.later

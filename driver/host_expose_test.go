@@ -38,7 +38,7 @@ func TestExposeGivesHostAnAddressUntilRemoved(t *testing.T) {
 	}
 	c.wantAdvertised(t, "10.1.0.2", "10.1.0.9")
 	r.refused("CreateEndpoint", createEndpoint(net1, ep2, "10.1.0.9/24", "fd00:1::3/64"), "10.1.0.9", "weft expose")
-	if by, ok := r.d.Elsewhere(netip.MustParsePrefix("10.1.0.0/24"))(netip.MustParseAddr("10.1.0.9")); !ok {
+	if by, ok := r.d.Elsewhere("", netip.MustParsePrefix("10.1.0.0/24"))(netip.MustParseAddr("10.1.0.9")); !ok {
 		t.Errorf("an address pool would assign the host's address: %q", by)
 	}
 	r.restart()

@@ -31,7 +31,7 @@ func TestHostFirewallSettingAppliesOnlyWhereItHasAnEffect(t *testing.T) {
 		`{"mode":"ipvlan","parent":"eth0","ipvlan_mode":"l3"}`: false,
 	} {
 		t.Run(options, func(t *testing.T) {
-			r := newMemoryRig(t, func(c *Config) { c.HostFirewall = true })
+			r := newMemoryRig(t, func(c *testConfig) { c.HostFirewall = true })
 			r.must("CreateNetwork", createNetwork(net1, "10.2.0.0/24", options))
 			r.wantHostFirewall(net1, want)
 		})
@@ -44,7 +44,7 @@ type underRootlessDocker struct{ kernel }
 func (underRootlessDocker) Rootless() bool { return true }
 
 func TestHostFirewallSettingSkipsDefaultNetworksOfRootlessDocker(t *testing.T) {
-	r := newMemoryRig(t, func(c *Config) { c.HostFirewall = true })
+	r := newMemoryRig(t, func(c *testConfig) { c.HostFirewall = true })
 	r.d.kernel = underRootlessDocker{r.d.kernel}
 	r.must("CreateNetwork", createNetwork(net1, "10.2.0.0/24", ""))
 	r.wantHostFirewall(net1, false)
@@ -61,7 +61,7 @@ func TestNetworkKeepsHostFirewallWhenSettingChanges(t *testing.T) {
 	}
 	for _, first := range []bool{false, true} {
 		setting := first
-		r := newMemoryRig(t, func(c *Config) { c.HostFirewall = setting })
+		r := newMemoryRig(t, func(c *testConfig) { c.HostFirewall = setting })
 		create := createNetwork(net1, "10.2.0.0/24", "")
 		r.must("CreateNetwork", create)
 		setting = !first

@@ -8,8 +8,13 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// rootlessKernel is a kernel that knows whether it is that of rootless Docker. Any other is assumed not to be.
-type rootlessKernel interface{ Rootless() bool }
+// kernelLimits describes what the kernel refuses in a user namespace.
+type kernelLimits interface {
+	// Rootless reports whether the plugin runs in the namespaces of rootless Docker.
+	Rootless() bool
+	// WritesPackets reports whether the kernel accepts rules that write into packets.
+	WritesPackets() bool
+}
 
 // rootlessAdvice ends the errors about options that need egress=driver.
 const rootlessAdvice = "with -o egress=driver, published ports answer only inside rootless Docker's namespace"
@@ -17,8 +22,7 @@ const rootlessAdvice = "with -o egress=driver, published ports answer only insid
 // adaptToRootless makes egress=engine the default under rootless Docker, because only the engine can have RootlessKit
 // open a port on the real host. It rejects networks that need the LAN or other hosts.
 func (d *Driver) adaptToRootless(n *record.Network) error {
-	k, knows := d.kernel.(rootlessKernel)
-	if !knows || !k.Rootless() {
+	if !d.kernel.Rootless() {
 		return nil
 	}
 	o := &n.Options
@@ -53,18 +57,10 @@ func validateBridge(n record.Network, egress record.Egress) error {
 	return mode.Bridge{}.Validate(&n)
 }
 
-// packetWriter is a kernel that knows whether it accepts rules that write into packets. Any other is assumed to.
-type packetWriter interface{ WritesPackets() bool }
-
-func (d *Driver) writesPackets() bool {
-	k, knows := d.kernel.(packetWriter)
-	return !knows || k.WritesPackets()
-}
-
 // checkNetworkWrites rejects the options of a new network that need writes into packets, if the kernel refuses these.
 func (d *Driver) checkNetworkWrites(o record.Options) error {
 	switch {
-	case d.writesPackets():
+	case d.kernel.WritesPackets():
 		return nil
 	case o.Rates.Marked:
 		return packetWritesError("dscp", "remove the option")
@@ -77,7 +73,7 @@ func (d *Driver) checkNetworkWrites(o record.Options) error {
 // checkEndpointWrites is checkNetworkWrites for a new endpoint.
 func (d *Driver) checkEndpointWrites(e record.Endpoint) error {
 	switch {
-	case d.writesPackets():
+	case d.kernel.WritesPackets():
 		return nil
 	case e.Rates.Marked:
 		return packetWritesError("dscp", "remove the option")

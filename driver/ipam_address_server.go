@@ -14,7 +14,7 @@ import (
 
 // served reports whether an address server grants addresses of a network.
 func (d *Driver) served(n record.Network) bool {
-	return n.Tenant == "" && d.ipam.Served != nil && slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return d.ipam.Served(s.Pool) })
+	return n.Tenant == "" && slices.ContainsFunc(n.Subnets, func(s record.Subnet) bool { return d.ipam.Served(s.Pool) })
 }
 
 // bindAddresses reports a new endpoint to the address server, and gives the endpoint the labels of its first address.
@@ -56,7 +56,7 @@ func (d *Driver) bindAddresses(ctx context.Context, r *endpointRequest, chosenMA
 // SetLabels replaces the labels of an endpoint with those that the address server has for its first address: they may
 // come late, change, or be withdrawn. It does nothing for another address, or if the endpoint does not exist yet.
 func (d *Driver) SetLabels(ctx context.Context, subnet netip.Prefix, a netip.Addr, id string, labels map[string]string) error {
-	n, _ := d.Tenant("").holderIn(subnet, a)
+	n, _ := d.holderIn("", subnet, a)
 	if n == nil {
 		return nil
 	}
@@ -74,9 +74,6 @@ func (d *Driver) SetLabels(ctx context.Context, subnet netip.Prefix, a netip.Add
 // on: the subnet's own address, and a link-local one. The latter is a router of the LAN. On a network without a LAN,
 // this host is the router, at the subnet's own address.
 func (d *Driver) applyServerGateways(n *record.Network) {
-	if d.ipam.ServerGateway == nil {
-		return
-	}
 	for i := range n.Subnets {
 		s := &n.Subnets[i]
 		gateway := d.ipam.ServerGateway(s.Pool)

@@ -19,7 +19,6 @@ import (
 	"github.com/weftnet/weft/contrib/weft-ipam/planfile"
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/plugin"
@@ -71,15 +70,15 @@ func TestEndpointGetsMACAndLabelsFromAddressServer(t *testing.T) {
 	t.Cleanup(web.Close)
 
 	var addresses *ipam.IPAM
-	r := newRigWith(t, func(c *Config) {
-		c.Served = func(p netip.Prefix) bool { return addresses.PrefetchPool(p, netip.Addr{}) != nil }
+	r := newRigWith(t, func(c *testConfig) {
+		c.Served = func(p netip.Prefix) bool { return addresses.Served(p) }
 		c.Bind = func(ctx context.Context, q ipamapi.Request, chosenMAC bool) (map[string]string, error) {
 			return addresses.Bind(ctx, q, chosenMAC)
 		}
-		c.Assigned = func(lan string, p netip.Prefix, a netip.Addr, id string, mac datapath.MAC) {
+		c.Assigned = func(lan string, p netip.Prefix, a netip.Addr, id string, mac [6]byte) {
 			addresses.Assigned(lan, p, a, id, mac)
 		}
-		c.MACOf = func(lan string, p netip.Prefix, a netip.Addr) (datapath.MAC, bool) { return addresses.MACOf(lan, p, a) }
+		c.MACOf = func(lan string, p netip.Prefix, a netip.Addr) ([6]byte, bool) { return addresses.MACOf(lan, p, a) }
 		c.SetContainerName = func(ctx context.Context, lan string, p netip.Prefix, a netip.Addr, name string) error {
 			return addresses.SetContainerName(ctx, lan, p, a, name)
 		}
@@ -87,12 +86,9 @@ func TestEndpointGetsMACAndLabelsFromAddressServer(t *testing.T) {
 			return []listing.Container{{ID: "c1", Endpoint: ep1, Names: []string{"shop"}}}, nil
 		}
 	})
+	networks := &struct{ *Driver }{r.d} // A restart replaces the driver.
 	addresses, err = ipam.New(ipam.Config{
-		Store: openStore(t, filepath.Join(dir, "weft.db")), HostID: "a", State: dir, Log: quiet(),
-		Holders: r.d.Subnets, Used: r.d.Used, Auxiliary: r.d.Auxiliary, Gateways: r.d.Gateways, Elsewhere: r.d.Elsewhere,
-		Label: func(ctx context.Context, p netip.Prefix, a netip.Addr, id string, labels map[string]string) error {
-			return r.d.SetLabels(ctx, p, a, id, labels) // r.d is read at each call, because a restart replaces the driver.
-		},
+		Store: openStore(t, filepath.Join(dir, "weft.db")), Driver: networks, HostID: "a", State: dir, Log: quiet(),
 		Host: func(context.Context) ([]netip.Prefix, error) { return nil, nil },
 	})
 	check(err)
@@ -132,6 +128,7 @@ func TestEndpointGetsMACAndLabelsFromAddressServer(t *testing.T) {
 	r.kernel.moveIn(record.HostEnd(restored))
 	check(r.eps.Delete(t.Context(), record.EndpointKey(net1, restored)))
 	r.restart()
+	networks.Driver = r.d
 	check(r.d.Adopt(t.Context(), req, "/var/run/docker/netns/3"))
 	if !strings.Contains(stored(restored), "port-old") {
 		t.Error("restored:", stored(restored))

@@ -19,7 +19,7 @@ func (r endpointRequest) chosenMAC() datapath.MAC {
 
 // leasePending reports whether the DHCP server has yet to grant an address of a new endpoint.
 func (d *Driver) leasePending(r endpointRequest) bool {
-	return d.ipam.LeasePending != nil && slices.ContainsFunc(r.rec.Addrs, func(a netip.Prefix) bool {
+	return slices.ContainsFunc(r.rec.Addrs, func(a netip.Prefix) bool {
 		s, _ := r.netRec.Subnet(a.Addr())
 		return d.ipam.LeasePending(d.scope(r.netRec), s.Pool, a.Addr())
 	})

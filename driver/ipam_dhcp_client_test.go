@@ -9,15 +9,14 @@ import (
 
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
 func TestEndpointNeedsItsPendingLease(t *testing.T) {
 	refusal := errors.New("refused by the server")
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.LeasePending = func(string, netip.Prefix, netip.Addr) bool { return true }
-		c.SetDHCPClient = func(context.Context, string, netip.Prefix, netip.Addr, datapath.MAC, map[string]string) error {
+		c.SetDHCPClient = func(context.Context, string, netip.Prefix, netip.Addr, [6]byte, map[string]string) error {
 			return refusal
 		}
 	})

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/weftnet/weft/driver/lease"
+	"github.com/weftnet/weft/driver/internal/request"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/probehint"
+	"github.com/weftnet/weft/internal/allocation"
 )
 
 // applyDHCPSettings gives a new endpoint the MTU and the routes that the DHCP server sent with its addresses. Settings
@@ -30,7 +30,7 @@ func (d *Driver) applyDHCPSettings(ctx context.Context, n record.Network, e *rec
 			n.MTU = f.MTU
 		}
 		// With an address server, Open vSwitch carries the site's networks, each with its own MTU.
-		if note := lease.ApplyServerMTU(n, e, l.MTU, t.Parent || n.Options.OVS() != "" && d.served(n), d.adviseOptions); note != "" {
+		if note := request.ApplyServerMTU(n, e, l.MTU, t.Parent || n.Options.OVS() != "" && d.served(n), d.adviseOptions); note != "" {
 			left = append(left, note)
 		}
 		if router := s.LinkLocalRouter(); router.IsValid() && n.Options.Egress != record.EgressNone {
@@ -42,7 +42,7 @@ func (d *Driver) applyDHCPSettings(ctx context.Context, n record.Network, e *rec
 			if err != nil {
 				return err
 			}
-			left = append(left, lease.ApplyRoutes(n, e, a.Addr(), l, others)...)
+			left = append(left, request.ApplyServerRoutes(n, e, a.Addr(), l, others)...)
 		}
 		e.LeftOut = append(e.LeftOut, left...)
 	}
@@ -50,10 +50,10 @@ func (d *Driver) applyDHCPSettings(ctx context.Context, n record.Network, e *rec
 }
 
 // leaseState describes the lease of an address, if it has one. d.mu is not held.
-func (d *Driver) leaseState(n record.Network, a netip.Addr) probehint.LeaseState {
+func (d *Driver) leaseState(n record.Network, a netip.Addr) allocation.LeaseState {
 	s, ok := n.Subnet(a)
-	if !ok || d.ipam.LeaseState == nil {
-		return probehint.LeaseState{}
+	if !ok {
+		return allocation.LeaseState{}
 	}
 	return d.ipam.LeaseState(d.scope(n), s.Pool, a)
 }

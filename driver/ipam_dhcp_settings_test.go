@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/driver/lease"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-func dhcpRoute(to, via string) record.Route {
-	r := record.Route{Destination: netip.MustParsePrefix(to)}
+func dhcpRoute(to, via string) allocation.Route {
+	r := allocation.Route{Destination: netip.MustParsePrefix(to)}
 	if via != "" {
 		r.NextHop = netip.MustParseAddr(via)
 	}
@@ -24,9 +24,9 @@ func dhcpRoute(to, via string) record.Route {
 // TestEndpointGetsRoutesAndMTUFromDHCP checks that a container gets the routes and the MTU of the DHCP server that
 // leased its address, also after a restart. If two of its networks have the same route, only the first provides it.
 func TestEndpointGetsRoutesAndMTUFromDHCP(t *testing.T) {
-	said := lease.Settings{MTU: 1300, Routes: []record.Route{dhcpRoute("10.80.0.0/12", "10.1.0.254"), dhcpRoute("10.1.2.0/24", "")}}
-	r := newRigWith(t, func(c *Config) {
-		c.DHCPSettings = func(_ string, pool netip.Prefix, a netip.Addr) (lease.Settings, bool) {
+	said := allocation.DHCPSettings{MTU: 1300, Routes: []allocation.Route{dhcpRoute("10.80.0.0/12", "10.1.0.254"), dhcpRoute("10.1.2.0/24", "")}}
+	r := newRigWith(t, func(c *testConfig) {
+		c.DHCPSettings = func(_ string, pool netip.Prefix, a netip.Addr) (allocation.DHCPSettings, bool) {
 			return said, pool.Contains(a) && a.Is4()
 		}
 	})
@@ -77,9 +77,9 @@ func TestOtherSubnetsListsHostAndNetworkSubnets(t *testing.T) {
 
 // A bridge has the lowest MTU of its ports, so the host and its whole LAN would get the DHCP server's MTU.
 func TestDHCPMTUIsNotAppliedOnBridge(t *testing.T) {
-	r := newRigWith(t, func(c *Config) {
-		c.DHCPSettings = func(_ string, pool netip.Prefix, a netip.Addr) (lease.Settings, bool) {
-			return lease.Settings{MTU: 576}, pool.Contains(a)
+	r := newRigWith(t, func(c *testConfig) {
+		c.DHCPSettings = func(_ string, pool netip.Prefix, a netip.Addr) (allocation.DHCPSettings, bool) {
+			return allocation.DHCPSettings{MTU: 576}, pool.Contains(a)
 		}
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))

@@ -42,7 +42,7 @@ type ownership struct {
 func (d *Driver) OnlyOverlays(tenant string, subnet netip.Prefix) (found bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, n := range d.Tenant(tenant).networksLocked() {
+	for _, n := range d.networksOfLocked(tenant) {
 		for _, s := range n.rec.Subnets {
 			if n.deleting || s.Pool != subnet {
 				continue
@@ -59,9 +59,6 @@ func (d *Driver) OnlyOverlays(tenant string, subnet netip.Prefix) (found bool) {
 // ownershipOfLocked queries the IPAM about the addresses of an endpoint.
 // The caller holds n.mu.
 func (d *Driver) ownershipOfLocked(n *network, rec record.Endpoint) (o ownership) {
-	if d.ipam.Ownership == nil {
-		return o
-	}
 	for _, a := range rec.Addrs {
 		s, _ := n.rec.Subnet(a.Addr())
 		newOwner, unconfirmed := d.ipam.Ownership(n.scopeLocked(), s.Pool, a.Addr())

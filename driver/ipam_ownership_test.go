@@ -14,7 +14,7 @@ func ownershipRig(t *testing.T, options string) (r *rig, o *ownership) {
 	o = &ownership{unconfirmed: true}
 	c := newFakeCluster()
 	c.clock = 100
-	r = newRigWith(t, func(conf *Config) {
+	r = newRigWith(t, func(conf *testConfig) {
 		c.configure(conf)
 		conf.Ownership = func(string, netip.Prefix, netip.Addr) (string, bool) { return o.newOwner, o.unconfirmed }
 		conf.RemoveSubInterface = func(context.Context, string, netip.Addr) error {
@@ -91,7 +91,7 @@ func TestOnlyOverlaysExcludesAddressesThatSwitchesOrRoutersSee(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := newRigWith(t, newFakeCluster().configure)
-			r.d.ipam.Source = func(netip.Prefix) (netip.Prefix, string) { return netip.Prefix{}, c.space }
+			r.ipam.Source = func(netip.Prefix) (netip.Prefix, string) { return netip.Prefix{}, c.space }
 			subnet := netip.MustParsePrefix("10.1.0.0/24")
 			if r.d.OnlyOverlays("", subnet) {
 				t.Error("true without a network of this driver")

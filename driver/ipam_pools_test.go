@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/internal/probehint"
+	"github.com/weftnet/weft/internal/allocation"
 )
 
 func TestNetworksWithOneSubnetProbeByTheirOwnOptions(t *testing.T) {
@@ -15,7 +15,7 @@ func TestNetworksWithOneSubnetProbeByTheirOwnOptions(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			sole := "first"
-			r := newRigWith(t, func(c *Config) {
+			r := newRigWith(t, func(c *testConfig) {
 				c.SolePool = func(string, netip.Prefix) string { return sole }
 				c.PoolOfAddress = func(string, netip.Prefix, netip.Addr) string { return "second" }
 			})
@@ -24,8 +24,8 @@ func TestNetworksWithOneSubnetProbeByTheirOwnOptions(t *testing.T) {
 			r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", `{"mode":"macvlan",`+c.second+`}`))
 			probesFor := func(address string) string {
 				r.host.probes = nil
-				ctx := probehint.NewContext(t.Context(), probehint.Hint{PoolID: "second"})
-				if err := r.d.CheckFree(ctx, netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr(address)); err != nil {
+				ctx := allocation.WithProbeHint(t.Context(), allocation.ProbeHint{PoolID: "second"})
+				if err := r.d.CheckFree(ctx, "", netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr(address)); err != nil {
 					t.Fatal(err)
 				}
 				r.must("CreateEndpoint", createEndpoint(net2, ep1, address+"/24", ""))
@@ -48,7 +48,7 @@ func TestNetworksWithOneSubnetProbeByTheirOwnOptions(t *testing.T) {
 
 func TestOnlyNetworksWithOwnIPAMArePoolUsers(t *testing.T) {
 	for space, want := range map[string]int{"local": 1, "other": 0} {
-		r := newRigWith(t, func(c *Config) { c.LocalSpace = space })
+		r := newRigWith(t, func(c *testConfig) { c.LocalSpace = space })
 		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"macvlan","parent":"eth0"}`))
 		for restarts := range 2 {
 			if got := r.d.PoolUsers("", netip.MustParsePrefix("10.1.0.0/24")); got != want {

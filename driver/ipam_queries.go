@@ -8,12 +8,15 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// Subnets returns the IDs of the networks with exactly this subnet, in ascending order. Networks on
+// The IPAM asks about networks by tenant and subnet. Each query covers only the networks of that tenant, or with "", those
+// without one.
+
+// NetworksWith returns the IDs of the networks with exactly this subnet, in ascending order. Networks on
 // one LAN may share it.
-func (t Tenant) Subnets(p netip.Prefix) (ids []string) {
-	t.driver.mu.Lock()
-	defer t.driver.mu.Unlock()
-	for id, n := range t.networksLocked() {
+func (d *Driver) NetworksWith(tenant string, p netip.Prefix) (ids []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for id, n := range d.networksOfLocked(tenant) {
 		if !n.deleting && slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			ids = append(ids, id)
 		}
@@ -26,11 +29,11 @@ func (t Tenant) Subnets(p netip.Prefix) (ids []string) {
 // auxiliary address) in the networks with exactly this subnet. Endpoints use none if they have lost their
 // link, or left their container before this process started. ok is false if the subnet has no network, or if
 // containers without a record may exist.
-func (t Tenant) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
-	t.driver.mu.Lock()
-	defer t.driver.mu.Unlock()
+func (d *Driver) Used(tenant string, p netip.Prefix) (by func(netip.Addr) string, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	used := map[netip.Addr]string{}
-	for _, n := range t.networksLocked() {
+	for _, n := range d.networksOfLocked(tenant) {
 		for _, s := range n.rec.Subnets {
 			if n.deleting || s.Pool != p {
 				continue
@@ -50,13 +53,13 @@ func (t Tenant) Used(p netip.Prefix) (by func(netip.Addr) string, ok bool) {
 			}
 		}
 	}
-	return func(a netip.Addr) string { return used[a] }, ok && len(t.driver.unclaimed.Veths) == 0 && !t.driver.recordsLost
+	return func(a netip.Addr) string { return used[a] }, ok && len(d.unclaimed.Veths) == 0 && !d.recordsLost
 }
 
 // Auxiliary returns the --aux-address values of the networks with exactly this subnet.
-func (t Tenant) Auxiliary(p netip.Prefix) map[netip.Addr]bool {
+func (d *Driver) Auxiliary(tenant string, p netip.Prefix) map[netip.Addr]bool {
 	auxiliary := map[netip.Addr]bool{}
-	for _, s := range t.subnetRecords(p) {
+	for _, s := range d.subnetRecords(tenant, p) {
 		for _, a := range s.Aux {
 			auxiliary[a.Addr()] = true
 		}
@@ -65,9 +68,9 @@ func (t Tenant) Auxiliary(p netip.Prefix) map[netip.Addr]bool {
 }
 
 // Gateways returns the gateways of the networks with exactly this subnet.
-func (t Tenant) Gateways(p netip.Prefix) map[netip.Addr]bool {
+func (d *Driver) Gateways(tenant string, p netip.Prefix) map[netip.Addr]bool {
 	gateways := map[netip.Addr]bool{}
-	for _, s := range t.subnetRecords(p) {
+	for _, s := range d.subnetRecords(tenant, p) {
 		if s.Gateway.IsValid() {
 			gateways[s.Gateway.Addr()] = true
 		}
@@ -76,10 +79,10 @@ func (t Tenant) Gateways(p netip.Prefix) map[netip.Addr]bool {
 }
 
 // subnetRecords returns the record of a subnet from each network that has the subnet.
-func (t Tenant) subnetRecords(p netip.Prefix) (list []record.Subnet) {
-	t.driver.mu.Lock()
-	defer t.driver.mu.Unlock()
-	for _, n := range t.networksLocked() {
+func (d *Driver) subnetRecords(tenant string, p netip.Prefix) (list []record.Subnet) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.networksOfLocked(tenant) {
 		for _, s := range n.rec.Subnets {
 			if !n.deleting && s.Pool == p {
 				list = append(list, s)
@@ -92,18 +95,18 @@ func (t Tenant) subnetRecords(p netip.Prefix) (list []record.Subnet) {
 // Holds reports whether a container still uses an address in the network with exactly this subnet. An endpoint's record
 // does not prove that: the engine's calls to delete the endpoint may never have arrived. In that case its link is gone,
 // or has been back on the host since before the plugin started.
-func (t Tenant) Holds(ctx context.Context, p netip.Prefix, a netip.Addr) bool {
-	n, e := t.holderIn(p, a)
+func (d *Driver) Holds(ctx context.Context, tenant string, p netip.Prefix, a netip.Addr) bool {
+	n, e := d.holderIn(tenant, p, a)
 	if e == nil {
 		return false
 	}
-	t.driver.mu.Lock()
+	d.mu.Lock()
 	rec, joined, loaded := e.rec, e.joined, e.loaded
-	t.driver.mu.Unlock()
+	d.mu.Unlock()
 	if !joined && !loaded { // The endpoint is being created, so its link may not exist yet.
 		return true
 	}
-	have, err := t.driver.kernel.Owned(ctx)
+	have, err := d.kernel.Owned(ctx)
 	if err != nil {
 		return true // Keeping an unused address assigned does less harm than giving one address to two containers.
 	}
@@ -112,10 +115,10 @@ func (t Tenant) Holds(ctx context.Context, p netip.Prefix, a netip.Addr) bool {
 }
 
 // holderIn returns the endpoint that has an address in a network with exactly this subnet, or nil.
-func (t Tenant) holderIn(p netip.Prefix, a netip.Addr) (*network, *endpoint) {
-	t.driver.mu.Lock()
-	defer t.driver.mu.Unlock()
-	for _, n := range t.networksLocked() {
+func (d *Driver) holderIn(tenant string, p netip.Prefix, a netip.Addr) (*network, *endpoint) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.networksOfLocked(tenant) {
 		if s, ok := n.rec.Subnet(a); ok && s.Pool == p && !n.deleting {
 			if e := n.holders[a.String()]; e != nil && e.holdsLocked() {
 				return n, e
@@ -128,11 +131,11 @@ func (t Tenant) holderIn(p netip.Prefix, a netip.Addr) (*network, *endpoint) {
 // Lost returns the addresses of endpoints that have lost their link since the engine joined them to a container, in the
 // networks with exactly this subnet. The engine will release them. Endpoints joined before this process started are
 // left out: the engine may no longer know them.
-func (t Tenant) Lost(p netip.Prefix) map[netip.Addr]bool {
-	t.driver.mu.Lock()
-	defer t.driver.mu.Unlock()
+func (d *Driver) Lost(tenant string, p netip.Prefix) map[netip.Addr]bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
 	lost := map[netip.Addr]bool{}
-	for _, n := range t.networksLocked() {
+	for _, n := range d.networksOfLocked(tenant) {
 		if !slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			continue
 		}
@@ -149,10 +152,10 @@ func (t Tenant) Lost(p netip.Prefix) map[netip.Addr]bool {
 
 // LinksWith returns the LAN links of the networks with exactly this subnet, "" for a network that
 // is not on a LAN.
-func (t Tenant) LinksWith(p netip.Prefix) (links []string) {
-	t.driver.mu.Lock()
-	defer t.driver.mu.Unlock()
-	for _, n := range t.networksLocked() {
+func (d *Driver) LinksWith(tenant string, p netip.Prefix) (links []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.networksOfLocked(tenant) {
 		if !n.deleting && slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			links = append(links, n.traits.LAN)
 		}
@@ -163,22 +166,22 @@ func (t Tenant) LinksWith(p netip.Prefix) (links []string) {
 // Elsewhere returns a function that finds the other host of the cluster with an endpoint at an
 // address of the network with exactly this subnet, or with a service there. It returns nil if no other
 // host can have one.
-func (t Tenant) Elsewhere(p netip.Prefix) func(netip.Addr) (host string, ok bool) {
-	t.driver.mu.Lock()
-	defer t.driver.mu.Unlock()
-	for _, n := range t.networksLocked() {
+func (d *Driver) Elsewhere(tenant string, p netip.Prefix) func(netip.Addr) (host string, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.networksOfLocked(tenant) {
 		if n.deleting || !n.sharesAddressesLocked() || !slices.ContainsFunc(n.rec.Subnets, func(s record.Subnet) bool { return s.Pool == p }) {
 			continue
 		}
 		rec, serves := n.rec, n.serves.Load()
 		return func(a netip.Addr) (string, bool) {
-			if serves && t.driver.isService(rec, a) {
+			if serves && d.isService(rec, a) {
 				return "(a service address)", true
 			}
 			if a == rec.Host.Addr(record.FamilyOf(a)) {
 				return "(this one)", true
 			}
-			return t.driver.cluster.Holder(rec, a)
+			return d.cluster.Holder(rec, a)
 		}
 	}
 	return nil

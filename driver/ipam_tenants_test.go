@@ -34,7 +34,7 @@ func TestSecondNetworkWithOneSubnet(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tenant := c.first.tenant
-			r := newMemoryRig(t, func(config *Config) {
+			r := newMemoryRig(t, func(config *testConfig) {
 				config.TenantOfNewNetwork = func(context.Context, string, netip.Prefix) (string, error) { return tenant, nil }
 				config.Chosen = func(netip.Prefix, netip.Addr) (subnet, address, ours bool) { return false, false, !c.otherIPAM }
 			})

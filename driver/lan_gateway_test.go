@@ -129,7 +129,7 @@ func TestLANGatewayIsUsersChoiceOrHostsRouter(t *testing.T) {
 			refused: []string{"subnet 10.8.0.0/25 does not fit bridge br0, which has 10.8.0.2/24", "--subnet 10.8.0.0/24"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := newRigWith(t, func(conf *Config) {
+			r := newRigWith(t, func(conf *testConfig) {
 				if c.ipam != nil {
 					conf.Chosen = func(_ netip.Prefix, a netip.Addr) (bool, bool, bool) { return c.ipam(a.String()) }
 				}
@@ -175,7 +175,7 @@ func TestNoContainerGetsAddressOfLANRouter(t *testing.T) {
 	r.host.routers["eth0"] = []netip.Addr{netip.MustParseAddr("10.1.0.254")}
 	r.must("CreateNetwork", onLAN(true, `{"mode":"macvlan","parent":"eth0","probe":"false"}`, "10.1.0.0/24", "", "", ""))
 	r.refused("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.254/24", ""), "10.1.0.254 is the gateway's", "--gateway 10.1.0.254", "--ip-range")
-	err := r.d.CheckFree(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.254"))
+	err := r.d.CheckFree(t.Context(), "", netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.254"))
 	if err == nil || err.Error() != "address 10.1.0.254 is the gateway's; choose another" {
 		t.Errorf("our IPAM, which hands it out only where somebody asks for it, is told: %v", err)
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/weftnet/weft/driver/internal/probe"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/errtext"
-	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/internal/swarm"
 )
 
@@ -39,12 +39,12 @@ func (n *network) probeLinkLocked() string {
 // CheckFree returns an error if another device on the LAN, or another host of the cluster, uses an address of the
 // network with exactly this subnet. The error names that device or host. No lock is held during the
 // probe. CheckFree returns nil if there is no such network, or if no other device can have its addresses.
-func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) error {
-	t.driver.mu.Lock()
+func (d *Driver) CheckFree(ctx context.Context, tenant string, pool netip.Prefix, a netip.Addr) error {
+	d.mu.Lock()
 	var onLAN []*network
 	var span *record.Network
 	gateway := false
-	for _, x := range t.networksLocked() {
+	for _, x := range d.networksOfLocked(tenant) {
 		s, ok := x.rec.Subnet(a)
 		if !ok || s.Pool != pool || x.deleting {
 			continue
@@ -57,11 +57,11 @@ func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) 
 			span = new(x.rec)
 		}
 	}
-	n := requestingNetworkLocked(onLAN, pool, probehint.FromContext(ctx))
-	t.driver.mu.Unlock()
+	n := requestingNetworkLocked(onLAN, pool, allocation.ProbeHintFrom(ctx))
+	d.mu.Unlock()
 	if span != nil {
-		if host, ok := t.driver.cluster.Holder(*span, a); ok {
-			t.driver.log.WithField("network", span.ID).Warnf("address %s: not assigned, because it is in use on host %s; give each host its own --ip-range", a, host)
+		if host, ok := d.cluster.Holder(*span, a); ok {
+			d.log.WithField("network", span.ID).Warnf("address %s: not assigned, because it is in use on host %s; give each host its own --ip-range", a, host)
 			return inUseOnHostError(host, a)
 		}
 	}
@@ -71,10 +71,10 @@ func (t Tenant) CheckFree(ctx context.Context, pool netip.Prefix, a netip.Addr) 
 	if n == nil {
 		return nil
 	}
-	if n.traits.Parent && !t.driver.findsParent(ctx, n) {
+	if n.traits.Parent && !d.findsParent(ctx, n) {
 		return nil // Another card may have the parent's name. CreateEndpoint waits for the parent, and probes.
 	}
-	return t.driver.probeOrDefer(ctx, n, a)
+	return d.probeOrDefer(ctx, n, a)
 }
 
 // findsParent lets a network follow its parent, which may have been renamed a moment ago. It reports false if the parent is
@@ -88,7 +88,7 @@ func (d *Driver) findsParent(ctx context.Context, n *network) bool {
 // it leaves the probe to CreateEndpoint, provided that this call is certain to follow.
 func (d *Driver) probeOrDefer(ctx context.Context, n *network, a netip.Addr) error {
 	deadline, limited := ctx.Deadline()
-	if !limited || !probehint.FromContext(ctx).OwnDriver {
+	if !limited || !allocation.ProbeHintFrom(ctx).OwnDriver {
 		return d.probeAddress(ctx, n, a)
 	}
 	shorter, cancel := context.WithDeadline(ctx, deadline.Add(-deferMargin))
@@ -132,7 +132,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 			return fmt.Errorf("address %s is this host's own, on %s; "+errtext.ChooseAnother, a, name)
 		}
 		err = fmt.Errorf("address %s: used on the LAN by %s (%s); "+errtext.ChooseAnother+", or give that device another", a, holder, link)
-		return probehint.InUseError{MAC: holder, Err: err}
+		return allocation.InUseError{MAC: holder, Err: err}
 	}
 	if ctx.Err() != nil {
 		return probeTimeoutError(ctx, a)
@@ -153,7 +153,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 // never known, because it moves between nodes.
 func (d *Driver) sendProbe(ctx context.Context, n *network, p datapath.Probe) (holder datapath.MAC, taken bool, err error) {
 	key := probe.Key{Link: p.Link, Addr: p.Addr}
-	p.Known = !swarm.IsNetwork(n.id) && d.known.Known(key, probehint.FromContext(ctx), d.pacedLAN.CarrierChanges(p.Link), d.now())
+	p.Known = !swarm.IsNetwork(n.id) && d.known.Known(key, allocation.ProbeHintFrom(ctx), d.pacedLAN.CarrierChanges(p.Link), d.now())
 	p.LateReply = func(from datapath.MAC) {
 		if d.known.LateReply(key, from, d.now()) {
 			d.warnOfConflict(n, key.Addr, from)

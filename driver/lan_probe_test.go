@@ -10,8 +10,8 @@ import (
 
 	"github.com/weftnet/weft/driver/internal/probe"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/probehint"
 )
 
 // probeRig starts containers with one address on a LAN, and records their probes and the announcements during Join.
@@ -30,7 +30,7 @@ var probedAddress = netip.MustParsePrefix("10.1.0.2/24")
 func newProbeRig(t *testing.T, network string) *probeRig {
 	t.Helper()
 	p := &probeRig{network: network}
-	p.rig = newRigWith(t, func(c *Config) {
+	p.rig = newRigWith(t, func(c *testConfig) {
 		c.PacedLAN = p
 		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return p.container }
 	})
@@ -56,13 +56,13 @@ func (p *probeRig) AnnounceOnLAN(_ context.Context, x datapath.Announcement) err
 
 func (p *probeRig) CarrierChanges(string) int { return p.carrierChanges }
 
-func (p *probeRig) request(ctx context.Context, hint probehint.Hint) error {
+func (p *probeRig) request(ctx context.Context, hint allocation.ProbeHint) error {
 	p.container, p.probes, p.urgent = hint.Container, nil, 0
-	return p.d.CheckFree(probehint.NewContext(ctx, hint), probedAddress.Masked(), probedAddress.Addr())
+	return p.d.CheckFree(allocation.WithProbeHint(ctx, hint), "", probedAddress.Masked(), probedAddress.Addr())
 }
 
 // startContainer returns the one probe of a start.
-func (p *probeRig) startContainer(t *testing.T, hint probehint.Hint) datapath.Probe {
+func (p *probeRig) startContainer(t *testing.T, hint allocation.ProbeHint) datapath.Probe {
 	t.Helper()
 	if err := p.request(t.Context(), hint); err != nil {
 		t.Fatal(err)
@@ -81,10 +81,10 @@ func (p *probeRig) stopContainer() {
 }
 
 func TestOnlyKnownAddressGetsShortProbe(t *testing.T) {
-	web := probehint.Hint{Container: "web"}
-	confirmed := probehint.Hint{Container: "web", LeaseConfirmed: true}
+	web := allocation.ProbeHint{Container: "web"}
+	confirmed := allocation.ProbeHint{Container: "web", LeaseConfirmed: true}
 	for name, c := range map[string]struct {
-		first, second         probehint.Hint
+		first, second         allocation.ProbeHint
 		pause                 time.Duration
 		swarm, restart, known bool
 		withoutLeave          bool
@@ -92,7 +92,7 @@ func TestOnlyKnownAddressGetsShortProbe(t *testing.T) {
 	}{
 		"same name":             {first: web, second: web, pause: 4 * time.Minute, known: true},
 		"after five minutes":    {first: web, second: web, pause: 5 * time.Minute},
-		"another name":          {first: web, second: probehint.Hint{Container: "db"}},
+		"another name":          {first: web, second: allocation.ProbeHint{Container: "db"}},
 		"cable was pulled":      {first: web, second: web, carrierChanges: 2},
 		"no names":              {},
 		"plugin restarted":      {first: web, second: web, restart: true},
@@ -129,7 +129,7 @@ func TestOnlyKnownAddressGetsShortProbe(t *testing.T) {
 
 func TestLateReplyIsConflictUntilWholeProbePasses(t *testing.T) {
 	p := newProbeRig(t, net1)
-	hint := probehint.Hint{Container: "web", LeaseConfirmed: true}
+	hint := allocation.ProbeHint{Container: "web", LeaseConfirmed: true}
 	endpoint := func() status.Endpoint { return p.d.statusFromMemory().Endpoints[0] }
 	device := datapath.MAC{2, 0x11}
 	probe := p.startContainer(t, hint)
@@ -160,7 +160,7 @@ func TestUnfinishedProbeEndsEarlierConflict(t *testing.T) {
 func TestFailedProbeIsRememberedAfterCardIsRenamed(t *testing.T) {
 	var table probe.KnownAddresses
 	now := time.Now()
-	confirmed := probehint.Hint{LeaseConfirmed: true}
+	confirmed := allocation.ProbeHint{LeaseConfirmed: true}
 	table.Failed(probe.Key{Link: "eth0", Addr: probedAddress.Addr()}, now)
 	renamed := probe.Key{Link: "enp1s0", Addr: probedAddress.Addr()}
 	if table.Known(renamed, confirmed, 0, now) {
@@ -183,10 +183,10 @@ func TestProbeWithoutTimeIsRefusedOrDeferredButNeverSkipped(t *testing.T) {
 	p.congested = true
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	if err := p.request(ctx, probehint.Hint{}); !errors.Is(err, context.DeadlineExceeded) {
+	if err := p.request(ctx, allocation.ProbeHint{}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a request that may be another driver's: %v", err)
 	}
-	if err := p.request(nearDeadline{t.Context()}, probehint.Hint{OwnDriver: true, LeaseConfirmed: true}); err != nil {
+	if err := p.request(nearDeadline{t.Context()}, allocation.ProbeHint{OwnDriver: true, LeaseConfirmed: true}); err != nil {
 		t.Fatal(err)
 	}
 	if p.probes[0].Known {

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -18,7 +18,7 @@ var firstRouter, secondRouter = netip.MustParseAddr("10.1.0.1"), netip.MustParse
 type routerRig struct {
 	probeRig
 	devices   map[netip.Addr][]datapath.MAC
-	lease     probehint.LeaseState
+	lease     allocation.LeaseState
 	noCarrier bool
 	onProbe   func(netip.Addr)
 }
@@ -27,14 +27,14 @@ func newRouterRig(t *testing.T) *routerRig {
 	t.Helper()
 	r := &routerRig{devices: map[netip.Addr][]datapath.MAC{firstRouter: {{2, 1}}, secondRouter: {{2, 2}}}}
 	r.network = net1
-	r.rig = newRigWith(t, func(c *Config) {
+	r.rig = newRigWith(t, func(c *testConfig) {
 		c.PacedLAN = r
-		c.LeaseState = func(_ string, _ netip.Prefix, a netip.Addr) probehint.LeaseState {
+		c.LeaseState = func(_ string, _ netip.Prefix, a netip.Addr) allocation.LeaseState {
 			if a != probedAddress.Addr() {
-				return probehint.LeaseState{}
+				return allocation.LeaseState{}
 			}
 			lease := r.lease
-			lease.Leased = lease != probehint.LeaseState{}
+			lease.Leased = lease != allocation.LeaseState{}
 			return lease
 		}
 	})
@@ -185,7 +185,7 @@ func TestEarlierNetworkFollowsRouterOnlyByCommand(t *testing.T) {
 	check(r.d.SetFollowRouter(t.Context(), net1, false))
 	hasGateways(firstRouter, secondRouter)
 	delete(r.devices, secondRouter)
-	if r.d.CheckFree(t.Context(), probedAddress.Masked(), secondRouter) == nil {
+	if r.d.CheckFree(t.Context(), "", probedAddress.Masked(), secondRouter) == nil {
 		t.Error("the gateway of a running container is free")
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	wire "github.com/docker/go-plugins-helpers/network"
@@ -153,7 +154,7 @@ func (d *Driver) admitNetwork(ctx context.Context, n *record.Network, lan gatewa
 
 // admitOverlay checks an overlay against the cluster, and chooses its egress.
 func (d *Driver) admitOverlay(ctx context.Context, n *record.Network, req wire.CreateNetworkRequest) error {
-	if d.checkNewOverlay != nil && d.isNewNetwork(req) {
+	if d.isNewNetwork(req) {
 		if err := d.checkNewOverlay(); err != nil {
 			return err
 		}
@@ -187,7 +188,10 @@ func (d *Driver) chooseParent(ctx context.Context, n *record.Network) error {
 
 // lanOf returns the LAN that a network shares, if any.
 func (d *Driver) lanOf(ctx context.Context, n record.Network) (gateway.LAN, error) {
-	l := gateway.LAN{Traits: d.traits(n), Chosen: d.poolsOf(n).Chosen, Log: d.log.WithField("network", n.ID)}
+	chosen := func(pool netip.Prefix, a netip.Addr) (subnet, address, ours bool) {
+		return d.ipam.Chosen(n.Tenant, pool, a)
+	}
+	l := gateway.LAN{Traits: d.traits(n), Chosen: chosen, Log: d.log.WithField("network", n.ID)}
 	if l.Traits.LAN == "" {
 		return l, nil
 	}

@@ -40,7 +40,7 @@ func (r *rig) replaceNet1(changes map[string]string) record.Network {
 }
 
 func TestSuccessorHasPolicyAtOnceAndPortsOfStoppedContainer(t *testing.T) {
-	r := savedPortsRig(t, "", func(c *Config) {
+	r := savedPortsRig(t, "", func(c *testConfig) {
 		c.KeepTime = func(string, netip.Prefix) (time.Duration, bool) { return 0, true }
 	})
 	r.setLANOnlyPolicy()

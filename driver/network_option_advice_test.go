@@ -25,12 +25,12 @@ func TestExposeAdvisesOnlyAnUpdateThatIsAccepted(t *testing.T) {
 		{`"egress":"driver","dns":"true"`, false, []string{update + " -o dns=false -o egress=engine"}},
 		{`"egress":"engine","names":"shop.test=web"`, false, []string{update + " -o dns=false -o names="}},
 	} {
-		r := newRigWith(t, func(conf *Config) {
+		r := newRigWith(t, func(conf *testConfig) {
 			newFakeCluster().configure(conf)
 			conf.Names = func(context.Context, string) ([]listing.Container, error) { return nil, nil }
 		})
 		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"overlay","vni":"2",`+c.options+`}`))
-		r.d.ipam.Served = func(netip.Prefix) bool { return c.served }
+		r.ipam.Served = func(netip.Prefix) bool { return c.served }
 		err := r.d.Expose(t.Context(), net1, prefixes("10.1.0.9/24"))
 		if err == nil || !slices.Equal(remedy.Commands(err.Error()), c.want) {
 			t.Errorf("%+v: got %v", c, err)

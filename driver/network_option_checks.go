@@ -90,7 +90,7 @@ func allocatedOptions(typed map[string]string) (map[string]any, error) {
 // checkIPAMOptions refuses a new network whose IPAM options do not do what they seem to. A network that may have been
 // created earlier always passes.
 func (d *Driver) checkIPAMOptions(n record.Network, req wire.CreateNetworkRequest) error {
-	if d.ipam.CheckNewNetwork == nil || !d.isNewNetwork(req) {
+	if !d.isNewNetwork(req) {
 		return nil
 	}
 	for _, data := range slices.Concat(req.IPv4Data, req.IPv6Data) {
@@ -109,11 +109,11 @@ func (d *Driver) checkIPAMOptions(n record.Network, req wire.CreateNetworkReques
 // hosts. That is no error: the network may be on one host, or all its containers may have --ip. The engine does not tell
 // a driver the ranges of its own IPAM, so only `weft doctor` checks those.
 func (d *Driver) warnOfAccidentalAnycast(n record.Network) {
-	if n.Mode != record.ModeRouted || d.ipam.Source == nil {
+	if n.Mode != record.ModeRouted {
 		return
 	}
 	for _, s := range n.Subnets {
-		if alone, _ := d.ipam.Source(s.Pool); alone == s.Pool {
+		if alone, _ := d.ipam.Source("", s.Pool); alone == s.Pool {
 			d.log.WithField("network", n.ID).Warnf("subnet %s: other hosts with this network assign the same addresses, which become anycast; "+
 				"give each host its own --ip-range, use --ipam-opt space=NAME, or give every container a fixed address", s.Pool)
 		}

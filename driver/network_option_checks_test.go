@@ -83,7 +83,7 @@ var misreadOptions = map[string]string{
 func TestMisreadOptionsAreRefusedOnlyForNewNetworks(t *testing.T) {
 	for options, cause := range misreadOptions {
 		t.Run(options, func(t *testing.T) {
-			r := newMemoryRig(t, func(*Config) {})
+			r := newMemoryRig(t, func(*testConfig) {})
 			r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", options), cause)
 			r.must("CreateNetwork", asRestored(createNetwork(net1, "10.1.0.0/24", options)))
 			r.must("CreateNetwork", createNetwork(swm1, "10.2.0.0/24", options))
@@ -177,7 +177,7 @@ func TestRoutedNetworkWithoutRangeLogsAnycastWarning(t *testing.T) {
 		{"routed", netip.Prefix{}, false},
 		{"bridge", netip.MustParsePrefix("10.1.0.0/24"), false},
 	} {
-		r := newRigWith(t, func(config *Config) {
+		r := newRigWith(t, func(config *testConfig) {
 			config.Backends[record.ModeRouted] = mode.Routed{}
 			config.Source = func(netip.Prefix) (netip.Prefix, string) { return c.alone, "/" }
 		})

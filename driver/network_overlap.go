@@ -44,15 +44,14 @@ func (d *Driver) checkOverlappingPoolsLocked(rec record.Network) error {
 	d.mu.Lock()
 	overlapping := d.overlappingNetworksLocked(rec)
 	d.mu.Unlock()
-	chosen := d.poolsOf(rec).Chosen
-	if len(overlapping) == 0 || chosen == nil {
+	if len(overlapping) == 0 {
 		return nil
 	}
 	for _, s := range rec.Subnets {
-		if _, _, ours := chosen(s.Pool, netip.Addr{}); !ours {
+		if _, _, ours := d.ipam.Chosen(rec.Tenant, s.Pool, netip.Addr{}); !ours {
 			continue
 		}
-		for _, id := range d.Tenant(rec.Tenant).Subnets(s.Pool) {
+		for _, id := range d.NetworksWith(rec.Tenant, s.Pool) {
 			if slices.Contains(overlapping, id) {
 				return fmt.Errorf("subnet %s overlaps with one of network %s, and weft's IPAM cannot tell the two apart; "+
 					"give each network that uses it an --ipam-opt tenant=NAME of its own, or choose another --subnet", s.Pool, record.Short(id))

@@ -12,9 +12,9 @@ import (
 
 	"github.com/weftnet/weft/driver/conflict"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/handover"
 	"github.com/weftnet/weft/internal/plugin"
-	"github.com/weftnet/weft/internal/tenant"
 )
 
 // successorID stands for the ID of a network that is only checked.
@@ -26,7 +26,7 @@ var successorID = strings.Repeat("0", 64)
 // An update must not add what a new network is refused for, but may keep it.
 func (d *Driver) CheckSuccessor(ctx context.Context, check handover.CheckRequest) error {
 	predecessor, _ := d.networkRecord(check.Predecessor)
-	ctx = tenant.NewContext(ctx, predecessor.Tenant)
+	ctx = allocation.WithTenant(ctx, predecessor.Tenant)
 	refusal := d.checkRequest(ctx, d.creationRequest(check, check.Options), check)
 	if refusal == nil || check.PredecessorOptions == nil {
 		return refusal
@@ -85,7 +85,7 @@ func (d *Driver) creationRequest(check handover.CheckRequest, options map[string
 	for _, s := range check.Subnets {
 		data := &wire.IPAMData{Pool: s.Pool.String()}
 		if check.OwnIPAM {
-			data.AddressSpace = d.ipam.LocalSpace
+			data.AddressSpace = d.ipam.LocalSpace()
 		}
 		if s.Gateway.IsValid() {
 			data.Gateway = netip.PrefixFrom(s.Gateway, s.Pool.Bits()).String()

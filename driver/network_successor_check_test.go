@@ -53,7 +53,7 @@ func TestUpdateMayKeepButNotAddWhatNewNetworksAreRefusedFor(t *testing.T) {
 		"invalid anyway":      {options{"deny": refused}, options{"deny": refused, "bridge": "br9"}, "br9 does not exist"},
 		"moved from Docker":   {nil, options{"deny": refused}, "192.168.1.0/24"},
 	} {
-		r := newMemoryRig(t, func(*Config) {})
+		r := newMemoryRig(t, func(*testConfig) {})
 		err := r.d.CheckSuccessor(t.Context(), handover.CheckRequest{
 			Predecessor: net1, PredecessorOptions: c.before, Options: c.after,
 			Subnets: []handover.Subnet{{Pool: pool, Gateway: pool.Addr().Next()}}, Docker: 29,
@@ -71,7 +71,7 @@ func TestOnlyTheAnnouncedSuccessorCountsAsStored(t *testing.T) {
 		Subnets: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/24")},
 	}
 	now := time.Now()
-	r := newMemoryRig(t, func(*Config) {})
+	r := newMemoryRig(t, func(*testConfig) {})
 	r.d.now = func() time.Time { return now }
 	r.d.ExpectSuccessor(successor)
 	r.refused("CreateNetwork", createNetwork(net1, "10.2.0.0/24", options), cause)

@@ -12,7 +12,7 @@ import (
 
 func newTenantRig(t *testing.T) *rig {
 	t.Helper()
-	return newMemoryRig(t, func(config *Config) {
+	return newMemoryRig(t, func(config *testConfig) {
 		newFakeCluster().configure(config)
 		config.TenantOfNewNetwork = func(context.Context, string, netip.Prefix) (string, error) { return "red", nil }
 	})
@@ -44,7 +44,7 @@ func TestTenantPolicyOnExistingBridgeStaysOutOfHostSubnets(t *testing.T) {
 }
 
 func TestTenantStaysOutOfGatewayBridge(t *testing.T) {
-	r := newMemoryRig(t, func(config *Config) {
+	r := newMemoryRig(t, func(config *testConfig) {
 		config.TenantOfNewNetwork = func(context.Context, string, netip.Prefix) (string, error) { return "red", nil }
 	})
 	r.host.addressed = map[string][]netip.Prefix{"br-1": prefixes("172.18.0.1/16")}

@@ -32,10 +32,10 @@ func (b spanningWithEngineEgress) Network(n record.Network) datapath.State {
 	return s
 }
 
-func newOverlayEgressRig(t *testing.T, changes ...func(*Config)) *rig {
+func newOverlayEgressRig(t *testing.T, changes ...func(*testConfig)) *rig {
 	t.Helper()
 	c := newFakeCluster()
-	r := newMemoryRig(t, func(conf *Config) {
+	r := newMemoryRig(t, func(conf *testConfig) {
 		c.configure(conf)
 		conf.Backends[record.ModeOverlay] = spanningWithEngineEgress{}
 		for _, change := range changes {
@@ -91,7 +91,7 @@ func TestNewOverlayWithAPolicyGetsDriverEgress(t *testing.T) {
 }
 
 func TestOverlayThatAdoptsAPolicyGetsDriverEgressAndTheHostsFirewall(t *testing.T) {
-	r := newOverlayEgressRig(t, func(c *Config) { c.HostFirewall = true })
+	r := newOverlayEgressRig(t, func(c *testConfig) { c.HostFirewall = true })
 	r.cluster.policy = policy.Policy{Closed: true}
 	check := r.must("GwAllocCheck", `{"Options":{"com.docker.network.generic":`+overlayOptions+`}}`)
 	if strings.Contains(check, `"SkipIPv4":true`) {
@@ -271,7 +271,7 @@ func TestRestoredOverlayKeepsTheEgressOfItsRunningContainers(t *testing.T) {
 // host, and is removed.
 func newRemovedOverlayRig(t *testing.T, vniOption string) *rig {
 	t.Helper()
-	r := newOverlayEgressRig(t, func(c *Config) {
+	r := newOverlayEgressRig(t, func(c *testConfig) {
 		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return "web" }
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"overlay"`+vniOption+`}`))

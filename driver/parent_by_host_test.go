@@ -49,7 +49,7 @@ func TestPerHostParentMatchesInexactHostName(t *testing.T) {
 }
 
 func TestMisreadIPAMOptionsRefuseOnlyNewNetworks(t *testing.T) {
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.CheckNewNetwork = func(string, string, netip.Prefix) error { return errors.New("ipam option range: misread") }
 	})
 	r.refused("CreateNetwork", createNetwork(net1, "10.3.0.0/24", `{}`), "misread")

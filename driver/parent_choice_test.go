@@ -15,7 +15,7 @@ import (
 // LAN by ens3.
 func newMultihomed(t *testing.T) *rig {
 	t.Helper()
-	r := newRigWith(t, func(c *Config) { c.HostName = "host1" })
+	r := newRigWith(t, func(c *testConfig) { c.HostName = "host1" })
 	r.host.card(datapath.LinkFacts{Name: "ens3", Up: true, MTU: 1500, Addrs: []netip.Prefix{netip.MustParsePrefix("10.3.0.10/24")}})
 	r.host.card(datapath.LinkFacts{Name: "wlan0", Up: true, MTU: 1500})
 	r.host.uplink = "eth0"

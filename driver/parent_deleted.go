@@ -9,7 +9,7 @@ package driver
 // parentDeleted replaces the index of a parent that is gone.
 const parentDeleted = -1
 
-// linkIndexer is a kernel that knows interface indexes.
+// linkIndexer looks up interface indexes.
 type linkIndexer interface {
 	LinkIndex(name string) (int, error)
 	HasLinkIndex(index int) (bool, error)
@@ -18,11 +18,10 @@ type linkIndexer interface {
 // parentIndexLocked returns the interface index of a network's parent, or 0.
 // The caller holds n.mu.
 func (d *Driver) parentIndexLocked(n *network) int {
-	k, ok := d.kernel.(linkIndexer)
-	if !ok || !n.traits.Parent {
+	if !n.traits.Parent {
 		return 0
 	}
-	index, _ := k.LinkIndex(n.rec.Parent()) // The network's status reports a missing parent.
+	index, _ := d.kernel.LinkIndex(n.rec.Parent()) // The network's status reports a missing parent.
 	return index
 }
 
@@ -42,12 +41,8 @@ func (d *Driver) noteParentOfLoadedLocked(n *network) {
 
 // markDeletedParents marks the endpoints whose parent is gone, with one query for each parent. No lock is held.
 func (d *Driver) markDeletedParents() {
-	k, ok := d.kernel.(linkIndexer)
-	if !ok {
-		return
-	}
 	for index, endpoints := range d.endpointsByParent() {
-		if present, err := k.HasLinkIndex(index); present || err != nil {
+		if present, err := d.kernel.HasLinkIndex(index); present || err != nil {
 			continue
 		}
 		d.mu.Lock()

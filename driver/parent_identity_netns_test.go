@@ -49,7 +49,7 @@ func TestNetworkStaysOffOtherSegmentWhileParentIsMissing(t *testing.T) {
 func TestAddressRequestFollowsRenamedParentBeforeItProbes(t *testing.T) {
 	h := newChangingHost(t, "macvlan")
 	h.sh("ip link set lan0 down; ip link set lan0 name enp1s0; ip link set enp1s0 up")
-	if err := h.d.CheckFree(t.Context(), netip.MustParsePrefix("10.9.0.0/24"), netip.MustParseAddr("10.9.0.20")); err != nil {
+	if err := h.d.CheckFree(t.Context(), "", netip.MustParsePrefix("10.9.0.0/24"), netip.MustParseAddr("10.9.0.20")); err != nil {
 		t.Fatal(err)
 	}
 	if link := h.d.networks[net1].lanLinkLocked(); link != "enp1s0" {

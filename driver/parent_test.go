@@ -288,27 +288,27 @@ func TestProbeRefusesAddressOfLANDevice(t *testing.T) {
 		r.kernel.foreign["br0"] = true
 		r.host.probes = nil
 		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", options))
-		if err := r.d.CheckFree(t.Context(), pool, free); err != nil {
+		if err := r.d.CheckFree(t.Context(), "", pool, free); err != nil {
 			t.Error(err)
 		}
-		err := r.d.CheckFree(t.Context(), pool, taken)
+		err := r.d.CheckFree(t.Context(), "", pool, taken)
 		if err == nil || !strings.Contains(err.Error(), "02:11:22:33:44:55") || strings.Contains(err.Error(), "probe=false") {
 			t.Errorf("taken: %v", err)
 		}
 		r.host.addressed = map[string][]netip.Prefix{"eth9": {netip.PrefixFrom(taken, 24)}}
-		err = r.d.CheckFree(t.Context(), pool, taken)
+		err = r.d.CheckFree(t.Context(), "", pool, taken)
 		if err == nil || !strings.Contains(err.Error(), "this host's own, on eth9") || strings.Contains(err.Error(), "probe=false") {
 			t.Errorf("the host's own: %v", err)
 		}
 		r.host.addressed = nil
-		if err := r.d.CheckFree(t.Context(), netip.MustParsePrefix("10.1.0.0/25"), taken); err != nil {
+		if err := r.d.CheckFree(t.Context(), "", netip.MustParsePrefix("10.1.0.0/25"), taken); err != nil {
 			t.Errorf("another pool: %v", err)
 		}
 		r.refused("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.3/24", ""), "10.1.0.3", "02:11:22:33:44:55")
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 		r.clock.pass(2 * probeValidity)
 		r.host.holders[free] = datapath.MAC{2, 2} // weft's own container would now reply to a probe.
-		if err := r.d.CheckFree(t.Context(), pool, free); err == nil || !strings.Contains(err.Error(), "endpoint "+record.Short(ep1)) {
+		if err := r.d.CheckFree(t.Context(), "", pool, free); err == nil || !strings.Contains(err.Error(), "endpoint "+record.Short(ep1)) {
 			t.Errorf("our own: %v", err)
 		}
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
@@ -323,7 +323,7 @@ func TestProbeRefusesAddressOfLANDevice(t *testing.T) {
 		`{"mode":"macvlan"}`, `{}`,
 	} {
 		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", options))
-		if err := r.d.CheckFree(t.Context(), pool, taken); err != nil {
+		if err := r.d.CheckFree(t.Context(), "", pool, taken); err != nil {
 			t.Errorf("%s: %v", options, err)
 		}
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.3/24", ""))
@@ -346,7 +346,7 @@ func TestNetworksOnOneLANNeverShareAddress(t *testing.T) {
 		r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", c.two))
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 		who := []string{"10.1.0.2 is in use", "endpoint " + record.Short(ep1) + " of network " + record.Short(net1)}
-		err := r.d.CheckFree(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2"))
+		err := r.d.CheckFree(t.Context(), "", netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.2"))
 		if err == nil || !strings.Contains(err.Error(), who[1]) {
 			t.Errorf("%s: %v", c.two, err)
 		}
@@ -456,7 +456,7 @@ func TestAnnounceRepeatsOnLANButNotOnOwnBridge(t *testing.T) {
 		h := newFakeHost(k, 1500)
 		d := &Driver{
 			host: h, lan: h, log: quiet(), networks: map[string]*network{}, backends: allBackends(),
-			announcements: make(chan announcement, maxAnnouncements), pacedLAN: plainLAN{h}, now: time.Now,
+			announcements: make(chan announcement, maxAnnouncements), pacedLAN: unpacedLAN{h}, now: time.Now,
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)

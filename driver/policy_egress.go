@@ -21,8 +21,6 @@ func (d *Driver) admitEgress(n record.Network, modern bool) error {
 		return nil
 	case via.Container != "":
 		return via.ErrNameUnknown()
-	case d.egress == nil:
-		return nil
 	case via.Set():
 		return d.egress.CheckEngineDNS("egress=" + via.String())
 	}

@@ -407,7 +407,7 @@ func TestEgressGatewayRefusesDuplicatesAndLoops(t *testing.T) {
 
 	h.createNetwork(net3, 3, "container:tunnel")
 	connect(net3, 3, 2, "/unnamed", nil, "egress=group:vpn")
-	h.d.ipam.RequestedBy = func(_ string, _ netip.Prefix, a netip.Addr) string {
+	h.ipam.RequestedBy = func(_ string, _ netip.Prefix, a netip.Addr) string {
 		return map[string]string{"10.3.0.3": "app", "10.3.0.4": "tunnel"}[a.String()]
 	}
 	connect(net3, 3, 3, "/app", inGroup, "")

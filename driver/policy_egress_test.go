@@ -23,7 +23,7 @@ func (g *fakeEgress) Close(string)                         { g.open = nil }
 // queries would bypass weft. Networks without the option are accepted.
 func TestEgressAllowIsRefusedIfEngineDNSBypassesIt(t *testing.T) {
 	g := &fakeEgress{}
-	r := newRigWith(t, func(c *Config) { c.Egress = g })
+	r := newRigWith(t, func(c *testConfig) { c.Egress = g })
 	create := func(options string) string {
 		return fmt.Sprintf(`{"NetworkID":%q,"Options":{%s},"IPv4Data":[{"Pool":"10.5.0.0/24","Gateway":"10.5.0.1/24"}],"IPv6Data":[]}`, net1, options)
 	}

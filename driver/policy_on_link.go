@@ -15,7 +15,7 @@ import (
 
 // onLinkPrefixesFor returns the host's on-link IPv6 prefixes, or none if no table depends on them.
 func (d *Driver) onLinkPrefixesFor(ctx context.Context, tables ...*policy.Table) ([]netip.Prefix, error) {
-	if d.onLinkPrefixes == nil || !slices.ContainsFunc(tables, (*policy.Table).DependsOnLink) {
+	if !slices.ContainsFunc(tables, (*policy.Table).DependsOnLink) {
 		return nil, nil
 	}
 	prefixes, err := d.onLinkPrefixes(ctx)

@@ -25,12 +25,12 @@ type routedGroups interface {
 
 // sharesGroups reports whether the groups of a routed network hold across hosts.
 func (d *Driver) sharesGroups(n record.Network) bool {
-	return d.routed != nil && d.routed.SharesGroups(n)
+	return d.routed.SharesGroups(n)
 }
 
 // checkRoutedDeny rejects a deny rule between groups on a routed network outside a cluster.
 func (d *Driver) checkRoutedDeny(n record.Network) error {
-	if n.RoutedVNI() == 0 || d.routed != nil && d.routed.Clustered() {
+	if n.RoutedVNI() == 0 || d.routed.Clustered() {
 		return nil
 	}
 	for _, rule := range n.Options.Policy.Deny {

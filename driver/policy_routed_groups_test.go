@@ -26,7 +26,7 @@ func (c *fakeRoutedGroups) RoutedParties(n record.Network) map[netip.Addr]policy
 }
 
 func TestRoutedDenyBetweenGroupsNeedsCluster(t *testing.T) {
-	r := newRigWith(t, func(c *Config) { c.Cluster = clockOnly{} })
+	r := newRigWith(t, func(c *testConfig) { c.Cluster = clockOnly{} })
 	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"routed","deny":"web -> db"}`), "without a cluster")
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"routed"}`))
 	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny * -> db tcp 22\n")); err == nil || !strings.Contains(err.Error(), "weft cluster join") {
@@ -36,7 +36,7 @@ func TestRoutedDenyBetweenGroupsNeedsCluster(t *testing.T) {
 
 func TestRoutedNetworkAdvertisesAndFollowsGroups(t *testing.T) {
 	c := &fakeRoutedGroups{fakeCluster{published: map[uint32]map[string]netip.Addr{}}}
-	r := newRigWith(t, func(config *Config) { config.RoutedGroups = c })
+	r := newRigWith(t, func(config *testConfig) { config.RoutedGroups = c })
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"routed","deny":"web -> db"}`))
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
 	if len(c.published[0]) != 1 || r.d.Policies()[0].LocalGroups {

@@ -102,7 +102,7 @@ func (d *Driver) containerNameOf(rec record.Endpoint) (name string) {
 	}
 	d.mu.Unlock()
 	n, exists := d.networkRecord(rec.Network)
-	if name != "" || !exists || d.ipam.NameOf == nil || len(rec.Addrs) == 0 {
+	if name != "" || !exists || len(rec.Addrs) == 0 {
 		return name
 	}
 	subnet, _ := n.Subnet(rec.Addrs[0].Addr())
@@ -172,9 +172,7 @@ func (d *Driver) savePolicyOfRemovedNetworkLocked(ctx context.Context, n *networ
 // advertiseSavedPoliciesLocked offers the other nodes of a swarm the policies of the overlays that this one no longer has.
 // The caller holds d.change.
 func (d *Driver) advertiseSavedPoliciesLocked() {
-	if d.publishPolicies != nil {
-		d.publishPolicies(d.savedPolicies.OfSwarmOverlays())
-	}
+	d.publishPolicies(d.savedPolicies.OfSwarmOverlays())
 }
 
 // admitWithSavedPolicy checks a new overlay against the cluster. Other hosts may have restored a saved policy already,

@@ -30,7 +30,7 @@ func newProjectRig(t *testing.T) *projectRig {
 	r := &projectRig{
 		ids: map[string]string{}, subnets: map[string]int{}, endpoints: map[string][]string{}, names: map[netip.Addr]string{}, hasNames: true,
 	}
-	r.rig = newRigWith(t, func(c *Config) {
+	r.rig = newRigWith(t, func(c *testConfig) {
 		c.Cluster = clockOnly{}
 		c.RequestedBy = func(_ string, _ netip.Prefix, a netip.Addr) string { return r.names[a] }
 		c.NameOf = c.RequestedBy

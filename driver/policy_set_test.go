@@ -242,7 +242,7 @@ func (r *rig) wantLostPolicy(want ...string) {
 // lostPolicyRig returns a rig in which net1 has lost its policy, and never had ports of `weft publish`.
 func lostPolicyRig(t *testing.T) *rig {
 	t.Helper()
-	r := newRigWith(t, func(c *Config) { c.Cluster = clockOnly{} })
+	r := newRigWith(t, func(c *testConfig) { c.Cluster = clockOnly{} })
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.setLANOnlyPolicy()
 	r.recreate("")

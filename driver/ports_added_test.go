@@ -193,7 +193,7 @@ func TestRestoreClosesAddedPorts(t *testing.T) {
 // namingRig returns a rig whose engine sends *containerName as the container's name with each address request, as Docker 29 does.
 func namingRig(t *testing.T, containerName *string) *rig {
 	t.Helper()
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return *containerName }
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
@@ -306,7 +306,7 @@ func TestSavedPortFailureDoesNotBlockStart(t *testing.T) {
 // TestSavedPortsOpenOnDefaultRouteNetwork has a container whose default route is on a network that has saved
 // nothing.
 func TestSavedPortsOpenOnDefaultRouteNetwork(t *testing.T) {
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.Names = func(_ context.Context, network string) ([]listing.Container, error) {
 			return []listing.Container{{ID: "c1", Endpoint: map[string]string{net1: ep1, net2: ep2}[network], Names: []string{"web"}}}, nil
 		}

@@ -90,7 +90,7 @@ func newPublisher(b *testing.B) *publisher {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = s.Close() })
-	d, err := New(Config{Networks: s, Endpoints: s, Kernel: k, Backends: allBackends(), Host: k, IPAM: otherIPAM(), Log: quiet()})
+	d, err := withFakes(Config{Networks: s, Endpoints: s, Kernel: k, Backends: allBackends(), Host: k, Log: quiet()}).newDriver()
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -15,7 +15,7 @@ import (
 
 // lacksAddress reports whether a port at this host address must wait for it.
 func (d *Driver) lacksAddress(a netip.Addr) bool {
-	return d.hasAddress != nil && a.IsValid() && !a.IsUnspecified() && !d.hasAddress(a)
+	return a.IsValid() && !a.IsUnspecified() && !d.hasAddress(a)
 }
 
 // reserve reserves a host port, and logs it if the port waits for its address.

@@ -87,7 +87,7 @@ func TestPrecheckRefusesPortOnlyIfHolderIsAnotherContainer(t *testing.T) {
 }
 
 func TestPrecheckAcceptsPortThatSecondPluginMayHold(t *testing.T) {
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.Links = func(context.Context) ([]datapath.LinkFacts, error) { return []datapath.LinkFacts{{Other: true}}, nil }
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))

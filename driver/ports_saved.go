@@ -60,12 +60,10 @@ func (d *Driver) notePoolSettings(n *network, rec record.Network) {
 	if len(rec.Subnets) == 0 {
 		return
 	}
-	_, _, ours := d.poolsOf(rec).Chosen(rec.Subnets[0].Pool, netip.Addr{})
+	_, _, ours := d.ipam.Chosen(rec.Tenant, rec.Subnets[0].Pool, netip.Addr{})
 	keepTime := savedports.DefaultTime
-	if d.ipam.KeepTime != nil {
-		if keep, ok := d.ipam.KeepTime(d.scope(rec), rec.Subnets[0].Pool); ok {
-			keepTime = keep
-		}
+	if keep, ok := d.ipam.KeepTime(d.scope(rec), rec.Subnets[0].Pool); ok {
+		keepTime = keep
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -80,7 +78,7 @@ func (d *Driver) noteFixedSubnets(ctx context.Context, id string) {
 	}
 	var fixed []netip.Prefix
 	for _, s := range rec.Subnets {
-		automatic, _, ours := d.poolsOf(rec).Chosen(s.Pool, netip.Addr{})
+		automatic, _, ours := d.ipam.Chosen(rec.Tenant, s.Pool, netip.Addr{})
 		if !ours {
 			return
 		}

@@ -41,7 +41,7 @@ func (r *rig) joinWeb(network, endpoint, addr string) {
 func TestSavedPortsNeedFixedSubnetOnBothNetworks(t *testing.T) {
 	for _, c := range [][2]bool{{true, true}, {true, false}, {false, true}, {false, false}} {
 		automatic := c[0]
-		r := savedPortsRig(t, "", func(conf *Config) {
+		r := savedPortsRig(t, "", func(conf *testConfig) {
 			conf.Chosen = func(netip.Prefix, netip.Addr) (bool, bool, bool) { return automatic, false, true }
 		})
 		restart := func() {
@@ -66,7 +66,7 @@ func TestSavedPortsNeedFixedSubnetOnBothNetworks(t *testing.T) {
 
 func TestSavedPortsStayClosedInPoolsOfDockersIPAM(t *testing.T) {
 	for subnet, pools := range map[string][]netip.Prefix{"172.18.0.0/16": nil, "10.1.0.0/24": prefixes("10.1.0.0/16")} {
-		r := newRigWith(t, func(c *Config) {
+		r := newRigWith(t, func(c *testConfig) {
 			c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return "web" }
 		})
 		addr := strings.Replace(subnet, "0/", "2/", 1)
@@ -119,7 +119,7 @@ func TestSavedPortsReturnOnlyIfNoClientGainsAccess(t *testing.T) {
 // The port is open on a network with Docker's IPAM, and only the container's second network learns its name.
 func TestPortOfNamelessNetworkNeedsItsPolicy(t *testing.T) {
 	for _, options := range []string{"", `{"policy":"closed","allow":"192.168.1.0/24 -> * tcp 80"}`} {
-		r := newRigWith(t, func(c *Config) {
+		r := newRigWith(t, func(c *testConfig) {
 			c.Cluster = clockOnly{}
 			c.RequestedBy = func(_ string, pool netip.Prefix, _ netip.Addr) string {
 				return map[string]string{"10.2.0.0/24": "web"}[pool.String()]
@@ -254,7 +254,7 @@ func TestPortsOfReleaseWithoutGrants(t *testing.T) {
 }
 
 func TestPortsOfEarlierReleaseReturnOnWrittenSubnet(t *testing.T) {
-	r := savedPortsRig(t, "", func(c *Config) {
+	r := savedPortsRig(t, "", func(c *testConfig) {
 		c.Chosen = func(netip.Prefix, netip.Addr) (bool, bool, bool) { return false, false, true }
 	})
 	for _, key := range []string{savedports.GrantsPrefix + "web", "fixed-subnets/" + net1} {

@@ -17,7 +17,7 @@ import (
 func renamingRig(t *testing.T) (*rig, map[string]string) {
 	t.Helper()
 	names := map[string]string{ep1: "web", ep3: "db"}
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.Names = func(context.Context, string) (list []listing.Container, _ error) {
 			for _, ep := range []string{ep1, ep3} {
 				list = append(list, listing.Container{ID: ep, Endpoint: ep, Names: []string{names[ep]}})
@@ -85,7 +85,7 @@ func TestPublishRefusesPortSavedForOtherContainer(t *testing.T) {
 }
 
 func TestSavedPortsWarnIfContainerNameIsUnknown(t *testing.T) {
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return "" }
 	})
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
@@ -102,7 +102,7 @@ func TestSavedPortsWarnIfContainerNameIsUnknown(t *testing.T) {
 func renamedPortsRig(t *testing.T, options string) *rig {
 	t.Helper()
 	name := "web"
-	r := savedPortsRig(t, options, func(c *Config) {
+	r := savedPortsRig(t, options, func(c *testConfig) {
 		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return name }
 	})
 	name = "shop"

@@ -19,9 +19,9 @@ const lanOnlyPolicy = "policy=closed\nallow 192.168.1.0/24 -> * tcp 80,81\ndeny 
 
 // savedPortsRig returns a rig whose engine sends container names, as Docker 29 does, and names every container "web".
 // That container has had the ports 8080 and 8081 on net1, and is gone.
-func savedPortsRig(t *testing.T, options string, change func(*Config)) *rig {
+func savedPortsRig(t *testing.T, options string, change func(*testConfig)) *rig {
 	t.Helper()
-	r := newRigWith(t, func(c *Config) {
+	r := newRigWith(t, func(c *testConfig) {
 		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return "web" }
 		c.Cluster = clockOnly{}
 		change(c)
@@ -37,7 +37,7 @@ func savedPortsRig(t *testing.T, options string, change func(*Config)) *rig {
 	return r
 }
 
-func defaultConfig(*Config) {}
+func defaultConfig(*testConfig) {}
 
 func (r *rig) deleteNetwork(id string) {
 	r.t.Helper()
@@ -80,7 +80,7 @@ func TestPortsOutliveTheirNetwork(t *testing.T) {
 
 // Before Docker 29, the container's name arrives only after its start, when the driver queries the engine's socket.
 func TestSavedPortsReopenOnRecreatedNetworkWithEngineSocket(t *testing.T) {
-	r := savedPortsRig(t, "", func(c *Config) {
+	r := savedPortsRig(t, "", func(c *testConfig) {
 		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return "" }
 		c.Names = func(context.Context, string) ([]listing.Container, error) {
 			return []listing.Container{{ID: "c1", Endpoint: ep2, Names: []string{"web"}}}, nil
@@ -111,9 +111,9 @@ func TestSavedPortsNeedSameSubnetAndParent(t *testing.T) {
 }
 
 func TestSavedPortsOfRemovedNetworkExpire(t *testing.T) {
-	for lasts, change := range map[time.Duration]func(*Config){
+	for lasts, change := range map[time.Duration]func(*testConfig){
 		30 * 24 * time.Hour: defaultConfig,
-		time.Hour: func(c *Config) {
+		time.Hour: func(c *testConfig) {
 			c.KeepTime = func(string, netip.Prefix) (time.Duration, bool) { return time.Hour, true }
 		},
 	} {
@@ -338,7 +338,7 @@ func TestPublishReportsSubnetThatMayChange(t *testing.T) {
 		{name: "set by the user", ours: true},
 		{name: "of a LAN", options: `{"mode":"macvlan","parent":"eth0"}`},
 	} {
-		r := savedPortsRig(t, c.options, func(conf *Config) {
+		r := savedPortsRig(t, c.options, func(conf *testConfig) {
 			conf.Chosen = func(netip.Prefix, netip.Addr) (bool, bool, bool) { return c.automatic, false, c.ours }
 		})
 		r.startOn(net1, ep1, "10.1.0.2/24")

@@ -126,7 +126,7 @@ func (r *queryFaultRig) failStart(k int, ended *int) (fired bool) {
 	records, want := strings.Join(r.records(), " "), r.kernel.text()
 	r.stop()
 	r.kernel.die()
-	d, err := New(r.conf)
+	d, err := r.conf.newDriver()
 	if err != nil {
 		r.t.Fatal(err)
 	}

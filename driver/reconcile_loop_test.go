@@ -104,7 +104,7 @@ func TestBootLogsOneLineForAllSetElements(t *testing.T) {
 
 func TestRemovingNetworkEndsItsRepairErrorAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newMemoryRig(t, func(*Config) {})
+		r := newMemoryRig(t, func(*testConfig) {})
 		r.kernel.foreign["br0"] = true
 		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"bridge":"br0"}`))
 		delete(r.kernel.foreign, "br0")

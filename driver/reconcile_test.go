@@ -134,10 +134,10 @@ func TestReconcileRemovesObjectsOfDeletedLink(t *testing.T) {
 	if s, err := r.d.Status(t.Context()); err != nil || len(s.Endpoints) != 1 || s.Endpoints[0].State != "lost" {
 		t.Errorf("status %+v, %v", s, err)
 	}
-	if by, ok := r.d.Used(netip.MustParsePrefix("10.1.0.0/24")); !ok || by(netip.MustParseAddr("10.1.0.2")) != "" {
+	if by, ok := r.d.Used("", netip.MustParsePrefix("10.1.0.0/24")); !ok || by(netip.MustParseAddr("10.1.0.2")) != "" {
 		t.Errorf("%v, its address counts as used", ok)
 	}
-	if lost := r.d.Lost(netip.MustParsePrefix("10.1.0.0/24")); len(lost) != 1 || !lost[netip.MustParseAddr("10.1.0.2")] {
+	if lost := r.d.Lost("", netip.MustParsePrefix("10.1.0.0/24")); len(lost) != 1 || !lost[netip.MustParseAddr("10.1.0.2")] {
 		t.Errorf("lost %v", lost) // The address must count as lost, because the engine will release it.
 	}
 	r.refused("ProgramExternalConnectivity", program(net1, ep1, binding(6, 80, "", 8080, 8080)), "link is gone")
@@ -312,8 +312,8 @@ func TestRecoverNamesDamagedRecordAndChangesNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			before := r.kernel.text()
-			d, err := New(Config{Networks: r.nets, Endpoints: r.eps, Kernel: r.kernel, Backends: map[string]mode.Backend{"bridge": mode.Bridge{}},
-				Host: newFakeHost(newFakeKernel(&faults{}), 1500), Log: quiet()})
+			d, err := withFakes(Config{Networks: r.nets, Endpoints: r.eps, Kernel: r.kernel, Backends: map[string]mode.Backend{"bridge": mode.Bridge{}},
+				Host: newFakeHost(newFakeKernel(&faults{}), 1500), Log: quiet()}).newDriver()
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -384,7 +384,7 @@ func TestNewRefusesEmptyConfig(t *testing.T) {
 func TestRunRepairsReportedDamageAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		damaged := make(chan struct{}, 1)
-		r := newMemoryRig(t, func(c *Config) { c.Damaged = damaged })
+		r := newMemoryRig(t, func(c *testConfig) { c.Damaged = damaged })
 		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 		want := r.kernel.text()
 		ctx, cancel := context.WithCancel(t.Context())

@@ -401,15 +401,15 @@ func TestBridgeNameOfOtherLinkIsRefused(t *testing.T) {
 func TestLinksWithReturnsLANLinksOfSubnet(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
-	if got := r.d.LinksWith(netip.MustParsePrefix("10.1.0.0/24")); len(got) != 1 || got[0] != "" {
+	if got := r.d.LinksWith("", netip.MustParsePrefix("10.1.0.0/24")); len(got) != 1 || got[0] != "" {
 		t.Errorf("a bridge: %q", got)
 	}
-	if got := r.d.LinksWith(netip.MustParsePrefix("10.1.0.0/25")); len(got) != 0 {
+	if got := r.d.LinksWith("", netip.MustParsePrefix("10.1.0.0/25")); len(got) != 0 {
 		t.Errorf("another subnet: %q", got)
 	}
 	r.must("DeleteNetwork", `{"NetworkID":"`+net1+`"}`)
 	r.must("CreateNetwork", onLAN(true, `{"mode":"macvlan","parent":"eth0"}`, "10.1.0.0/24", "", "", ""))
-	if got := r.d.LinksWith(netip.MustParsePrefix("10.1.0.0/24")); len(got) != 1 || got[0] != "eth0" {
+	if got := r.d.LinksWith("", netip.MustParsePrefix("10.1.0.0/24")); len(got) != 1 || got[0] != "eth0" {
 		t.Errorf("a LAN: %q", got)
 	}
 }
@@ -418,9 +418,9 @@ func TestLinksWithReturnsLANLinksOfSubnet(t *testing.T) {
 // address is free.
 func TestUsedIsUnknownAfterRecordLoss(t *testing.T) {
 	for _, lost := range []bool{false, true} {
-		r := newRigWith(t, func(c *Config) { c.RecordsLost = lost })
+		r := newRigWith(t, func(c *testConfig) { c.RecordsLost = lost })
 		r.must("CreateNetwork", createDual(""))
-		if _, known := r.d.Used(netip.MustParsePrefix("10.1.0.0/24")); known == lost {
+		if _, known := r.d.Used("", netip.MustParsePrefix("10.1.0.0/24")); known == lost {
 			t.Errorf("records lost %t: what is in use is known: %t", lost, known)
 		}
 	}

@@ -26,7 +26,7 @@ func newSwarmNode(t *testing.T, bootID string, engineVisible bool) *swarmNode {
 	t.Helper()
 	n := &swarmNode{bootID: bootID}
 	cluster := newFakeCluster()
-	n.rig = newRigWith(t, func(c *Config) {
+	n.rig = newRigWith(t, func(c *testConfig) {
 		cluster.configure(c)
 		c.Links = func(context.Context) ([]datapath.LinkFacts, error) {
 			if n.rig == nil {
@@ -75,7 +75,7 @@ func (n *swarmNode) startTask() {
 
 // holdsSubnet reports whether the IPAM sees the network.
 func (n *swarmNode) holdsSubnet() bool {
-	return slices.Contains(n.d.Subnets(netip.MustParsePrefix("10.1.0.0/24")), swm1)
+	return slices.Contains(n.d.NetworksWith("", netip.MustParsePrefix("10.1.0.0/24")), swm1)
 }
 
 func (n *swarmNode) createSwarmNetwork() {

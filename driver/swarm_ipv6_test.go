@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/datapath"
 )
 
 const dualSwarm = `{"mode":"overlay","vni":"4242","ipv6_subnet":"fd45::/64"}`
@@ -55,9 +54,9 @@ func TestDerivedIPv6SubnetBypassesIPAM(t *testing.T) {
 		}
 		return false
 	}
-	r.d.ipam.MACOf = func(_ string, p netip.Prefix, _ netip.Addr) (datapath.MAC, bool) { return datapath.MAC{}, six(p) }
-	r.d.ipam.Source = func(p netip.Prefix) (netip.Prefix, string) { six(p); return p, "/" }
-	r.d.ipam.SetDHCPClient = func(_ context.Context, _ string, p netip.Prefix, _ netip.Addr, _ datapath.MAC, _ map[string]string) error {
+	r.ipam.MACOf = func(_ string, p netip.Prefix, _ netip.Addr) ([6]byte, bool) { return [6]byte{}, six(p) }
+	r.ipam.Source = func(p netip.Prefix) (netip.Prefix, string) { six(p); return p, "/" }
+	r.ipam.SetDHCPClient = func(_ context.Context, _ string, p netip.Prefix, _ netip.Addr, _ [6]byte, _ map[string]string) error {
 		six(p)
 		return nil
 	}

@@ -7,21 +7,19 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/errtext"
-	"github.com/weftnet/weft/internal/probehint"
 )
 
 // checkConflict returns an error if a LAN device or another host already uses an address. The error names that user.
 func (i *IPAM) checkConflict(ctx context.Context, p *pool, r addressRequest, a netip.Addr) error {
 	id := r.id
-	if i.networks.CheckFree != nil {
-		hinted := probehint.NewContext(ctx, i.probeHint(p, r, a))
-		if err := i.networksOf(id.Tenant()).CheckFree(hinted, id.Prefix, a); err != nil {
-			return err
-		}
+	hinted := allocation.WithProbeHint(ctx, i.probeHint(p, r, a))
+	if err := i.driver.CheckFree(hinted, id.Tenant(), id.Prefix, a); err != nil {
+		return err
 	}
 	link := id.DHCP()
-	if _, ours := i.holder(id.Pool); ours || link == "" || i.probe == nil {
+	if _, ours := i.holder(id.Pool); ours || link == "" {
 		return nil
 	}
 	device, taken, err := i.probe(ctx, link, a)
@@ -39,8 +37,8 @@ func (i *IPAM) checkConflict(ctx context.Context, p *pool, r addressRequest, a n
 }
 
 // probeHint returns what the driver needs to know to choose the probe for an address.
-func (i *IPAM) probeHint(p *pool, r addressRequest, a netip.Addr) probehint.Hint {
-	hint := probehint.Hint{PoolID: r.id.String(), DHCPLink: r.id.DHCP(), OwnDriver: i.onlyOwnDriver(p)}
+func (i *IPAM) probeHint(p *pool, r addressRequest, a netip.Addr) allocation.ProbeHint {
+	hint := allocation.ProbeHint{PoolID: r.id.String(), DHCPLink: r.id.DHCP(), OwnDriver: i.onlyOwnDriver(p)}
 	if task.MatchString(r.container) {
 		return hint
 	}
@@ -55,10 +53,7 @@ func (i *IPAM) probeHint(p *pool, r addressRequest, a netip.Addr) probehint.Hint
 
 // onlyOwnDriver reports whether all networks with a pool's subnet are known to be LAN networks of weft's driver.
 func (i *IPAM) onlyOwnDriver(p *pool) bool {
-	if i.poolUsers == nil {
-		return false
-	}
-	users := i.poolUsers(p.Tenant(), p.Prefix)
+	users := i.driver.PoolUsers(p.Tenant(), p.Prefix)
 	return users > 0 && users == i.countRanges(p.Pool)
 }
 
@@ -91,7 +86,7 @@ func (i *IPAM) noteConflict(r addressRequest, a netip.Addr, why error) {
 		i.log.WithField("pool", p.Prefix.String()).WithError(why).Infof("%s cannot have its address; its previous task may still run", r.name)
 	default:
 		p.leases.Decline(l, why)
-		var device probehint.InUseError
+		var device allocation.InUseError
 		otherMAC := errors.As(why, &device) && device.MAC != l.Identity.MAC
 		if l.OwnMAC != [6]byte{} && !otherMAC {
 			l.Void = true // the device may have taken over the MAC address with which the client asked, and so its lease

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/dhcp"
-	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
 )
 
@@ -123,9 +123,9 @@ func TestConflictProbeDoesNotBlockOtherRequests(t *testing.T) {
 
 func TestProbeHintConfirmsOnlyPreviousAddressFromServer(t *testing.T) {
 	l := newDHCPHost(t, nil)
-	startAndStop := func(name string) (hint probehint.Hint) {
+	startAndStop := func(name string) (hint allocation.ProbeHint) {
 		l.networks.CheckFree = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
-			hint = probehint.FromContext(ctx)
+			hint = allocation.ProbeHintFrom(ctx)
 			return nil
 		}
 		address, _, _ := strings.Cut(l.addressFor(leasedPool, name, ""), "/")
@@ -153,9 +153,9 @@ func TestProbeHintConfirmsOnlyPreviousAddressFromServer(t *testing.T) {
 
 func TestDeclinedFixedAddressIsNotConfirmedAfterReboot(t *testing.T) {
 	l := newDHCPHost(t, nil)
-	start := func(conflict error, want string) (hint probehint.Hint) {
+	start := func(conflict error, want string) (hint allocation.ProbeHint) {
 		l.networks.CheckFree = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
-			hint = probehint.FromContext(ctx)
+			hint = allocation.ProbeHintFrom(ctx)
 			return conflict
 		}
 		l.startContainer("web", firstLeased, want)

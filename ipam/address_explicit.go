@@ -135,10 +135,10 @@ func (i *IPAM) withHolder(err error, r addressRequest) error {
 	if !errors.As(err, new(takenError)) {
 		return err
 	}
-	if len(i.Tenant(r.id.Tenant()).poolsWithSubnet(r.id.Prefix)) > 1 {
+	if len(i.poolsWithSubnet(r.id.Tenant(), r.id.Prefix)) > 1 {
 		return err // an endpoint with this address may be in the other pool
 	}
-	used, known := i.networksOf(r.id.Tenant()).Used(r.id.Prefix)
+	used, known := i.driver.Used(r.id.Tenant(), r.id.Prefix)
 	if !known || !strings.HasPrefix(used(r.want), "endpoint ") {
 		return err
 	}

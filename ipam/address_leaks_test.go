@@ -236,7 +236,7 @@ func TestContainerStoppedDuringDowntimeRegainsItsIP(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newTestHost(t)
-			h.more = func(c2 *Config) {
+			h.more = func(c2 *testConfig) {
 				c2.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 					return func(netip.Addr) string { return c.user }, true
 				}
@@ -257,7 +257,7 @@ func TestContainerStoppedDuringDowntimeRegainsItsIP(t *testing.T) {
 func TestStaleReleaseSparesAddressOfNewContainer(t *testing.T) {
 	h := newTestHost(t)
 	held := true
-	h.more = func(c *Config) { c.Holds = func(context.Context, netip.Prefix, netip.Addr) bool { return held } }
+	h.more = func(c *testConfig) { c.Holds = func(context.Context, netip.Prefix, netip.Addr) bool { return held } }
 	h.restart()
 	id := h.do("pool local 10.1.0.0/24")
 	h.do("addr " + id + " 10.1.0.2")

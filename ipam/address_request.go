@@ -172,7 +172,7 @@ func (i *IPAM) grant(ctx context.Context, p *pool, r addressRequest) (_ netip.Pr
 		return netip.Prefix{}, nil, false, fmt.Errorf("address in pool %s of space %s: %w", r.id.Prefix, r.id.SpaceTitle(), err)
 	}
 	if r.kind != allocator.Gateway && !r.id.Global() {
-		r.remote = i.networksOf(r.id.Tenant()).Elsewhere(r.id.Prefix)
+		r.remote = i.driver.Elsewhere(r.id.Tenant(), r.id.Prefix)
 		r.pinned = i.pins.In(r.id.Pool)
 	}
 	for range 3 {

@@ -138,9 +138,9 @@ func TestLeaseOfRunningRequestIsNotReclaimed(t *testing.T) {
 	l := newDHCPHost(t, nil)
 	l.withEndpoints(leasedSubnet)
 	l.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error { // the renewals below run during the conflict probe
-		l.dhcp.CheckResume()
+		l.dhcp.CheckResume(t.Context())
 		l.server.carrier += 2 // the carrier was lost and is back
-		l.dhcp.CheckResume()
+		l.dhcp.CheckResume(t.Context())
 		l.run()
 		return nil
 	}

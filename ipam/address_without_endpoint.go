@@ -78,15 +78,12 @@ func (i *IPAM) releaseIfEnded(ctx context.Context, p *pool, r addressRequest) {
 // weft endpoint once had cannot belong to another driver. An endpoint that has lost its link still counts, because the
 // engine will release its address later, when another container might have it.
 func (i *IPAM) noEndpoint(p *pool) func(netip.Addr) bool {
-	_, known := i.networksOf(p.Tenant()).Used(p.Prefix)
+	_, known := i.driver.Used(p.Tenant(), p.Prefix)
 	if id, _ := i.holder(p.Pool); !known || i.leaderAssigns && swarm.IsNetwork(id) {
 		return func(netip.Addr) bool { return false }
 	}
 	used, all := i.users(p.Pool)
-	var withoutLink map[netip.Addr]bool
-	if i.networks.Lost != nil {
-		withoutLink = i.networksOf(p.Tenant()).Lost(p.Prefix)
-	}
+	withoutLink := i.driver.Lost(p.Tenant(), p.Prefix)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ours := p.Owned()
@@ -97,19 +94,19 @@ func (i *IPAM) noEndpoint(p *pool) func(netip.Addr) bool {
 // knows every user. It is false if a network of another driver has the subnet too, such as a Docker macvlan network on
 // the same LAN.
 func (i *IPAM) users(k space.Pool) (by func(netip.Addr) string, all bool) {
-	by, known := i.networksOf(k.Tenant()).Used(k.Prefix)
+	by, known := i.driver.Used(k.Tenant(), k.Prefix)
 	return by, known && i.unmatched(k) >= 0
 }
 
 // unmatched returns the number of weft's networks with k's subnet and tenant, less the number of ranges in such pools. A
 // negative result means that a pool's network does not exist yet, or belongs to another driver.
 func (i *IPAM) unmatched(k space.Pool) int {
-	return len(i.networksOf(k.Tenant()).Holders(k.Prefix)) - i.countRanges(k)
+	return len(i.driver.NetworksWith(k.Tenant(), k.Prefix)) - i.countRanges(k)
 }
 
 // countRanges returns the number of ranges in the pools with k's subnet and tenant. Each network has one.
 func (i *IPAM) countRanges(k space.Pool) (ranges int) {
-	for _, p := range i.Tenant(k.Tenant()).poolsWithSubnet(k.Prefix) {
+	for _, p := range i.poolsWithSubnet(k.Tenant(), k.Prefix) {
 		p.mu.Lock()
 		ranges += len(p.Ranges())
 		p.mu.Unlock()

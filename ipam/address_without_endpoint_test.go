@@ -438,7 +438,7 @@ func TestContainerGetsAddressThatEngineNeverReleased(t *testing.T) {
 					l.do("pool local fd05::/64")
 					before := l.addressFor(pool, "web", "")
 					address, _, _ := strings.Cut(before, "/")
-					l.more = func(config *Config) { config.Rebooted = c.rebooted }
+					l.more = func(config *testConfig) { config.Rebooted = c.rebooted }
 					l.clock = l.clock.Add(c.after)
 					l.restart()
 					l.withEndpoints("10.1.0.0/24", "fd05::/64", leasedSubnet)[address] = c.running
@@ -466,7 +466,7 @@ func TestContainerGetsSharedAddressThatEngineNeverReleased(t *testing.T) {
 		alpha: addr BLUE 10.44.0.9 -> 10.44.0.9/16`)
 	h := all[0]
 	h.hold("10.44.0.0/16", localID)
-	h.more = func(c *Config) {
+	h.more = func(c *testConfig) {
 		c.Rebooted = true
 		c.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 			return func(netip.Addr) string { return "" }, true
@@ -491,7 +491,7 @@ func TestDividedHostReturnsAddressThatEngineNeverReleased(t *testing.T) {
 			beta: addr P 10.44.0.9 -> 10.44.0.9/24
 			alpha: off`)
 		configure := all[1].more
-		all[1].more = func(c *Config) {
+		all[1].more = func(c *testConfig) {
 			configure(c)
 			c.Rebooted = true
 			c.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {

@@ -146,8 +146,6 @@ func (i *IPAM) requestPoolFromServer(ctx context.Context, r options.Request) (ip
 	request := i.requestDHCPPool
 	if r.Options.DHCP == "" {
 		request = i.requestServerPool
-	} else if i.dhcp.Servers == nil {
-		return resp, errors.New("ipam option dhcp: this plugin was built without DHCP; leave it out")
 	}
 	id, router, err := request(ctx, r)
 	if err != nil {
@@ -262,7 +260,7 @@ func (i *IPAM) ReleaseAddress(ctx context.Context, req ipam.ReleaseAddressReques
 	}
 	// The engine deletes an endpoint before it releases its address. So if an endpoint has the address, this call is
 	// for an earlier endpoint, whose address weft has since given to another container.
-	if i.networks.Holds != nil && !id.Global() && i.networksOf(id.Tenant()).Holds(ctx, id.Prefix, a) {
+	if !id.Global() && i.driver.Holds(ctx, id.Tenant(), id.Prefix, a) {
 		i.log.WithField("pool", id.Prefix.String()).Infof("address %s: not released, because another container has it by now", a)
 		return plugin.Empty{}, nil
 	}

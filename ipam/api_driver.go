@@ -2,24 +2,26 @@ package ipam
 
 import (
 	"cmp"
-	"context"
 	"net"
 	"net/netip"
 	"slices"
 
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/generatedname"
-	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 	"github.com/weftnet/weft/ipam/space"
 )
 
+// LocalSpace returns the address space of the pools that no swarm's leader manages.
+func (*IPAM) LocalSpace() string { return space.Local }
+
 // Expect prepares for a network with this subnet to be created again after its records were lost. If an address request
 // or a failed attempt has already restored the pool, the network may take it over.
-func (t Tenant) Expect(prefix netip.Prefix) {
-	for _, p := range t.poolsWithSubnet(prefix) {
+func (i *IPAM) Expect(tenant string, prefix netip.Prefix) {
+	for _, p := range i.poolsWithSubnet(tenant, prefix) {
 		p.mu.Lock()
 		if p.found {
 			p.found = false
@@ -30,8 +32,8 @@ func (t Tenant) Expect(prefix netip.Prefix) {
 }
 
 // HasAddress reports whether an address of a subnet is assigned.
-func (t Tenant) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
-	return slices.ContainsFunc(t.poolsWithSubnet(subnet), func(p *pool) bool {
+func (i *IPAM) HasAddress(tenant string, subnet netip.Prefix, a netip.Addr) bool {
+	return slices.ContainsFunc(i.poolsWithSubnet(tenant, subnet), func(p *pool) bool {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		return p.Taken(a)
@@ -53,16 +55,17 @@ func (i *IPAM) AssignedHere(poolID string, a netip.Addr) bool {
 	return p.Taken(a) && !p.IsGateway(a) && p.busy[a] == nil && !p.heldRemotelyLocked(a)
 }
 
-// poolsWithSubnet returns the pools with a subnet, except those of a swarm's leader.
-func (t Tenant) poolsWithSubnet(prefix netip.Prefix) []*pool {
-	return t.ipam.poolsWhere(func(k space.Pool) bool { return k.Prefix == prefix && !k.Global() && k.Tenant() == t.name })
+// poolsWithSubnet returns a tenant's pools with a subnet, except those of a swarm's leader. The tenant "" stands for
+// the pools without one.
+func (i *IPAM) poolsWithSubnet(tenant string, prefix netip.Prefix) []*pool {
+	return i.poolsWhere(func(k space.Pool) bool { return k.Prefix == prefix && !k.Global() && k.Tenant() == tenant })
 }
 
 // poolsOnLAN returns the pools that a network with a subnet may have. Different LANs may have the same subnet, so if a
 // pool is leased on the network's own LAN, pools leased on other links are left out. On one LAN, networks with and
-// without DHCP may share the subnet. For a tenant's network, lan names the tenant: see [tenant.Scope].
+// without DHCP may share the subnet. For a tenant's network, lan names the tenant: see [allocation.Scope].
 func (i *IPAM) poolsOnLAN(lan string, prefix netip.Prefix) []*pool {
-	list := i.Tenant(tenant.OfScope(lan)).poolsWithSubnet(prefix)
+	list := i.poolsWithSubnet(allocation.TenantOfScope(lan), prefix)
 	if lan == "" || !slices.ContainsFunc(list, func(p *pool) bool { return p.DHCP() == lan }) {
 		return list
 	}
@@ -163,8 +166,8 @@ func (i *IPAM) NameOf(lan string, prefix netip.Prefix, a netip.Addr) string {
 // Chosen reports whether the subnet of a pool of this host, and the gateway, were chosen by weft or
 // the engine rather than the user. ours is false if no pool of weft has the subnet; then nothing is
 // known.
-func (t Tenant) Chosen(prefix netip.Prefix, gateway netip.Addr) (subnet, address, ours bool) {
-	for _, p := range t.poolsWithSubnet(prefix) {
+func (i *IPAM) Chosen(tenant string, prefix netip.Prefix, gateway netip.Addr) (subnet, address, ours bool) {
+	for _, p := range i.poolsWithSubnet(tenant, prefix) {
 		p.mu.Lock()
 		subnet, address, ours = subnet || p.Automatic, address || gateway.IsValid() && p.Guess == gateway, true
 		p.mu.Unlock()
@@ -176,8 +179,8 @@ func (t Tenant) Chosen(prefix netip.Prefix, gateway netip.Addr) (subnet, address
 // the largest prefix in the network's range, or the whole subnet. It is zero if another IPAM, a DHCP server or a shared
 // space has the subnet, or if several networks share it. space is "NAME/ORIGIN" for the space that this host shares with
 // others, "/" if there is none, and "" if several pools have the subnet.
-func (t Tenant) Source(prefix netip.Prefix) (alone netip.Prefix, space string) {
-	list := t.poolsWithSubnet(prefix)
+func (i *IPAM) Source(tenant string, prefix netip.Prefix) (alone netip.Prefix, space string) {
+	list := i.poolsWithSubnet(tenant, prefix)
 	switch len(list) {
 	case 0:
 		return alone, "/"
@@ -230,29 +233,4 @@ func (p *pool) macOf(a netip.Addr) (options.MAC, bool) {
 		copy(r.MAC[:], mac)
 	}
 	return r.MAC, r.MAC != options.MAC{}
-}
-
-// Expect is [Tenant.Expect] for the pools without a tenant.
-func (i *IPAM) Expect(prefix netip.Prefix) {
-	i.Tenant("").Expect(prefix)
-}
-
-// HasAddress is [Tenant.HasAddress] for the pools without a tenant.
-func (i *IPAM) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
-	return i.Tenant("").HasAddress(subnet, a)
-}
-
-// Chosen is [Tenant.Chosen] for the pools without a tenant.
-func (i *IPAM) Chosen(prefix netip.Prefix, gateway netip.Addr) (subnet, address, ours bool) {
-	return i.Tenant("").Chosen(prefix, gateway)
-}
-
-// Source is [Tenant.Source] for the pools without a tenant.
-func (i *IPAM) Source(prefix netip.Prefix) (alone netip.Prefix, space string) {
-	return i.Tenant("").Source(prefix)
-}
-
-// ForgetPool is [Tenant.ForgetPool] for the pools without a tenant.
-func (i *IPAM) ForgetPool(ctx context.Context, prefix netip.Prefix, others []string) (stays bool, err error) {
-	return i.Tenant("").ForgetPool(ctx, prefix, others)
 }

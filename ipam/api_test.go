@@ -123,7 +123,7 @@ func TestChosenReportsAutomaticSubnetsAndGateways(t *testing.T) {
 		{"10.2.0.0/24", strings.Split(h.do("gw weft-local,10.2.0.0/24,10.2.0.128/25"), "/")[0], [3]bool{false, true, true}},
 		{"10.3.0.0/24", "10.3.0.1", [3]bool{}},
 	} {
-		subnet, gateway, ours := h.Chosen(netip.MustParsePrefix(c.pool), netip.MustParseAddr(c.gateway))
+		subnet, gateway, ours := h.Chosen("", netip.MustParsePrefix(c.pool), netip.MustParseAddr(c.gateway))
 		if got := [3]bool{subnet, gateway, ours}; got != c.want {
 			t.Errorf("%s, gateway %s: %v, want %v", c.pool, c.gateway, got, c.want)
 		}

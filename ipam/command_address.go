@@ -329,10 +329,10 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 		return "", fmt.Errorf("pool %s: the leader of a swarm assigns its addresses and gets no names; they cannot be reserved", p.Prefix)
 	}
 	holder := ""
-	if used, known := i.networksOf(p.Tenant()).Used(p.Prefix); known {
+	if used, known := i.driver.Used(p.Tenant(), p.Prefix); known {
 		holder = used(r.Addr)
 	}
-	if host, ok := (addressRequest{remote: i.networksOf(p.Tenant()).Elsewhere(p.Prefix)}).remoteHolder(r.Addr); ok {
+	if host, ok := (addressRequest{remote: i.driver.Elsewhere(p.Tenant(), p.Prefix)}).remoteHolder(r.Addr); ok {
 		return "", fmt.Errorf("address %s of pool %s is held by host %s; choose another, or remove that container first", r.Addr, p.Prefix, host)
 	}
 	if p.blocks != nil && !p.blocks.Owns(r.Addr) {
@@ -348,7 +348,7 @@ func (i *IPAM) commandReserve(ctx context.Context, p *pool, o Order) (string, er
 			return "", err
 		}
 	}
-	ofNetwork := i.networksOf(p.Tenant()).Auxiliary(p.Prefix)[r.Addr] || i.networksOf(p.Tenant()).Gateways(p.Prefix)[r.Addr]
+	ofNetwork := i.driver.Auxiliary(p.Tenant(), p.Prefix)[r.Addr] || i.driver.Gateways(p.Tenant(), p.Prefix)[r.Addr]
 	err = i.putReserved(ctx, p, func(m map[string]options.Reservation) error {
 		owner, option := p.ReservedFor(r.Addr), p.Options.Reserved[o.Name].Addr
 		for name, have := range m { // m may be newer than the pool's reservations in memory

@@ -59,7 +59,7 @@ func newHostByMAC(t *testing.T, ip string) hostByMAC {
 
 func (h hostByMAC) restartPlugin() {
 	h.restart()
-	h.poolUsers = func(string, netip.Prefix) int { return 1 }
+	h.networks.PoolUsers = func(netip.Prefix) int { return 1 }
 	h.dhcp.Servers = serverByMAC{h.router}
 }
 

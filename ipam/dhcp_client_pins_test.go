@@ -16,7 +16,7 @@ func TestPinHoldsInNetworksWithBothNamesOfRenamedLink(t *testing.T) {
 	l.do("unpool " + leasedPool)
 	clear(l.server.leases)
 
-	l.linkToLAN = func(context.Context, string, netip.Addr) string { return "enp1s0" }
+	l.networks.LinkToLAN = func(context.Context, string, netip.Addr) string { return "enp1s0" }
 	pool := l.up("enp1s0")
 	l.wantUnnamed(pool, "", secondLeased)
 	l.wantUnnamed(pool, firstLeased, firstLeased)

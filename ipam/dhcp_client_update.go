@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/dhcp"
-	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -137,18 +137,30 @@ func (i *IPAM) endLeaseUpdate(p *pool, a netip.Addr, b *busy) {
 	i.dhcp.Wake()
 }
 
-// Lease returns the lease of an address of a network on a LAN; false if it has none. An address server's
-// MTU and routes come in the same form.
-func (i *IPAM) Lease(lan string, prefix netip.Prefix, a netip.Addr) (dhcp.Lease, bool) {
+// DHCPSettings returns the MTU and the routes that a DHCP server or an address server sent with an address of a network.
+// It returns false if no server has granted the address.
+func (i *IPAM) DHCPSettings(lan string, prefix netip.Prefix, a netip.Addr) (allocation.DHCPSettings, bool) {
 	p, l := i.leased(lan, prefix, a)
-	if s := i.PrefetchPool(prefix, a); p == nil && s != nil && tenant.OfScope(lan) == "" {
-		l.MTU = s.Settings().MTU
+	if s := i.PrefetchPool(prefix, a); p == nil && s != nil && allocation.TenantOfScope(lan) == "" {
+		settings := allocation.DHCPSettings{MTU: s.Settings().MTU}
 		for _, r := range s.Settings().Routes {
-			l.Routes = append(l.Routes, dhcp.Route{To: r.Destination, Via: r.NextHop})
+			settings.Routes = append(settings.Routes, serverRoute(r.Destination, r.NextHop))
 		}
-		return l, true
+		return settings, true
 	}
-	return l, p != nil
+	settings := allocation.DHCPSettings{MTU: l.MTU, MoreRoutes: l.MoreRoutes}
+	for _, r := range l.Routes {
+		settings.Routes = append(settings.Routes, serverRoute(r.To, r.Via))
+	}
+	return settings, p != nil
+}
+
+// serverRoute converts a server's route, in which an unspecified router means that the destination is on-link.
+func serverRoute(to netip.Prefix, via netip.Addr) allocation.Route {
+	if via.IsUnspecified() {
+		return allocation.Route{Destination: to}
+	}
+	return allocation.Route{Destination: to, NextHop: via}
 }
 
 // updateLeaseTime limits SetDHCPClient: the engine gives up the call that it is part of after 10 s.
@@ -159,7 +171,7 @@ const updateLeaseTime = 8 * time.Second
 // Nothing else about the client changes. lan is the link of the network's LAN. An address server learns the name in the
 // same way.
 func (i *IPAM) SetContainerName(ctx context.Context, lan string, prefix netip.Prefix, a netip.Addr, name string) error {
-	if s := i.PrefetchPool(prefix, a); s != nil && tenant.OfScope(lan) == "" {
+	if s := i.PrefetchPool(prefix, a); s != nil && allocation.TenantOfScope(lan) == "" {
 		return s.Name(ctx, a, name)
 	}
 	p, _ := i.leased(lan, prefix, a)

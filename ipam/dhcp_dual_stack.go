@@ -28,7 +28,7 @@ func (i *IPAM) allowMissingIPv6Lease(q *leaseRequest) {
 	}
 	q.rules.LeaseOptional = true
 	q.rules.HadIP = p.hadRequestedAddress(q.addressRequest)
-	q.rules.AcceptsPlaceholder = i.acceptsPlaceholder != nil && i.onlyOwnDriver(p) && i.acceptsPlaceholder(p.Prefix)
+	q.rules.AcceptsPlaceholder = i.onlyOwnDriver(p) && i.driver.AcceptsPlaceholder(p.Prefix)
 }
 
 // isDualStack reports whether the network of an IPv6 pool has an IPv4 pool too.

@@ -53,8 +53,8 @@ func TestMissingIPv6LeaseKeepsNoContainerWithIPv4Down(t *testing.T) {
 		{"no IPv4", "lan1", dhcp.ErrSilent, true, "", "error"},
 	} {
 		h, _, id := newHostWithoutIPv6Leases(t, tc.link, tc.failure)
-		h.poolUsers = func(string, netip.Prefix) int { return 1 }
-		h.acceptsPlaceholder = func(netip.Prefix) bool { return tc.onParent }
+		h.networks.PoolUsers = func(netip.Prefix) int { return 1 }
+		h.networks.AcceptsPlaceholder = func(netip.Prefix) bool { return tc.onParent }
 		if got := h.addressFor(id, "web", tc.ip6); !strings.HasPrefix(got, tc.want) {
 			t.Errorf("%s: %s, want %s", tc.name, got, tc.want)
 		}

@@ -8,8 +8,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/dhcp"
-	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/ipam/internal/dhcpclients"
 	"github.com/weftnet/weft/ipam/leases"
 )
@@ -94,7 +94,7 @@ func (i *IPAM) hasClientOf(l leases.Record) bool {
 // derived for the name. Another host then has the same DUID, and the lease is that host's, so it is neither declined nor
 // released. conflict is the result of the probe.
 func (i *IPAM) checkSharedIdentity(p *pool, r addressRequest, a netip.Addr, conflict error) error {
-	var device probehint.InUseError
+	var device allocation.InUseError
 	if !errors.As(conflict, &device) || r.forSlot() {
 		return nil
 	}

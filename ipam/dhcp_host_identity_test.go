@@ -81,7 +81,7 @@ func TestDUIDIsDerivedOnceAtFirstUse(t *testing.T) {
 	h := newTestHost(t)
 	derive := func(board string) []byte { return dhcp.DeriveDUID(board, "local", "/var/lib/docker") }
 	bootOn := func(board string) {
-		h.more = func(c *Config) {
+		h.more = func(c *testConfig) {
 			c.DeriveDUID = func() []byte { return derive(board) }
 		}
 		h.restart()

@@ -5,8 +5,8 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/generatedname"
-	"github.com/weftnet/weft/internal/probehint"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
@@ -163,7 +163,7 @@ func (p *pool) keepsLocked(l *leases.Lease) bool {
 }
 
 // LeaseState describes the lease of an address of a network on a LAN. Without one, only GatewayFromServer can be set.
-func (i *IPAM) LeaseState(lan string, prefix netip.Prefix, a netip.Addr) (s probehint.LeaseState) {
+func (i *IPAM) LeaseState(lan string, prefix netip.Prefix, a netip.Addr) (s allocation.LeaseState) {
 	p, _ := i.leased(lan, prefix, a)
 	if p == nil {
 		p = i.assigningPool(lan, prefix, a)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/testutil/drivertest"
 	"github.com/weftnet/weft/ipam/options"
 )
 
@@ -16,7 +17,7 @@ func newPendingHost(t *testing.T) (*dhcpHost, *outage) {
 	t.Helper()
 	l := newDHCPHost(t, map[string]string{"dhcp_fallback": "10.77.0.241-244"})
 	l.hold(leasedSubnet, "n1")
-	l.poolUsers = func(string, netip.Prefix) int { return 1 }
+	l.networks.PoolUsers = func(netip.Prefix) int { return 1 }
 	server := &outage{modelServer: l.server, err: dhcp.ErrRefused}
 	l.dhcp.Servers = server
 	return l, server
@@ -38,7 +39,7 @@ func (l *dhcpHost) runWithMAC(server *outage, mac options.MAC, answer error) {
 
 func TestNoPendingLeaseForAnotherDriver(t *testing.T) {
 	l, _ := newPendingHost(t)
-	l.poolUsers = func(string, netip.Prefix) int { return 0 }
+	l.networks.PoolUsers = func(netip.Prefix) int { return 0 }
 	l.startContainer("nas", firstLeased, "error:")
 }
 
@@ -56,7 +57,7 @@ func TestPendingLeaseKeepsSavedOneUntilServerAnswers(t *testing.T) {
 func TestIgnoredMACCausesNoFallback(t *testing.T) {
 	l, server := newPendingHost(t)
 	l.runWithMAC(server, nasMAC, nil)
-	l.poolUsers = nil // as beside another driver's network, the name asks with its own MAC address
+	l.networks.PoolUsers = drivertest.NoNetworks().PoolUsers // as beside another driver's network, the name asks with its own MAC address
 	server.err = dhcp.ErrSilent
 	l.startContainer("nas", firstLeased, firstLeased)
 	server.err = nil

@@ -16,7 +16,7 @@ func TestLeaseTimersCountTimeInSuspend(t *testing.T) {
 	slept := 3 * time.Hour // suspend time from before the process started does not count
 	l.dhcp.Asleep = func() time.Duration { return slept }
 	l.addressFor(leasedPool, "", "")
-	l.dhcp.CheckResume()
+	l.dhcp.CheckResume(t.Context())
 	if at, ok := l.dhcp.Next(); !ok || !l.atT1(at) {
 		t.Fatalf("due at %v, now is %v", at, l.clock)
 	}
@@ -24,7 +24,7 @@ func TestLeaseTimersCountTimeInSuspend(t *testing.T) {
 	l.clock = l.clock.Add(10 * time.Minute)
 	slept += 20 * time.Minute
 	for range 2 { // the suspend time is counted only once
-		l.dhcp.CheckResume()
+		l.dhcp.CheckResume(t.Context())
 		if at, ok := l.dhcp.Next(); !ok || at.After(l.clock) || at.Before(l.clock.Add(-3*time.Minute)) {
 			t.Errorf("due at %v, now is %v", at, l.clock)
 		}
@@ -37,7 +37,7 @@ func TestLeaseTimersCountTimeInSuspend(t *testing.T) {
 	}
 	// After a night, the lease has expired and is requested as a new one.
 	slept += 8 * time.Hour
-	l.dhcp.CheckResume()
+	l.dhcp.CheckResume(t.Context())
 	p := l.only()
 	for _, x := range p.leases.All() {
 		if end := x.Expires(); !end.Equal(l.clock.Add(-7 * time.Hour)) {
@@ -79,7 +79,7 @@ func TestLeasesAreRenewedWhenCarrierReturns(t *testing.T) {
 	look := func(carrier uint32, want int) {
 		t.Helper()
 		l.server.carrier = carrier
-		l.dhcp.CheckResume()
+		l.dhcp.CheckResume(t.Context())
 		if n := l.due(0); n != want {
 			t.Errorf("carrier %d: %d leases are due, not %d", carrier, n, want)
 		}

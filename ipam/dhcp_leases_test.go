@@ -118,7 +118,9 @@ func (s *modelServer) wait(ctx context.Context) error {
 	}
 }
 
-func (s *modelServer) Carrier(string) (uint32, bool) {
+func (*modelServer) AwaitRelease(context.Context) error { return nil }
+
+func (s *modelServer) Carrier(context.Context, string) (uint32, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.carrier, s.carrier%2 == 0

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/go-plugins-helpers/ipam"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/testutil/drivertest"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -458,7 +459,7 @@ func TestDHCPRefusalNamesContainerThatHasAddress(t *testing.T) {
 	if got := l.addressFor(leasedPool, "b", "10.77.0.106"); !strings.Contains(got, "it is this host's own") {
 		t.Error(got)
 	}
-	l.networks.CheckFree = nil
+	l.networks.CheckFree = drivertest.NoNetworks().CheckFree
 	if got := l.addressFor(leasedPool, "b", "10.77.0.106"); !strings.Contains(got, dhcp.ErrRefused.Error()) {
 		t.Error(got)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/testutil/drivertest"
 	"github.com/weftnet/weft/ipam/internal/dhcprules"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -46,7 +47,7 @@ func (o *outage) Extend(ctx context.Context, link string, s dhcp.Identity, l dhc
 func (l *dhcpHost) reboot(after time.Duration, err error) *outage {
 	l.tb.Helper()
 	l.clock = l.clock.Add(after)
-	l.more = func(c *Config) { c.Rebooted = true }
+	l.more = func(c *testConfig) { c.Rebooted = true }
 	l.restart()
 	l.more = nil
 	o := &outage{modelServer: l.server, err: err}
@@ -333,7 +334,7 @@ func TestReservedAddressStartsWithoutServerOrLease(t *testing.T) {
 
 		l.networks.CheckFree = func(context.Context, netip.Prefix, netip.Addr) error { return errors.New("a printer has it") }
 		l.startContainer(name, ip, "error: a printer has it")
-		l.networks.CheckFree = nil
+		l.networks.CheckFree = drivertest.NoNetworks().CheckFree
 		clear(l.server.leases)
 		l.startContainer(name, ip, reserved)
 		if got := l.macAt(reserved); got != mac {

@@ -140,18 +140,3 @@ func (i *IPAM) autoLink(ctx context.Context, r options.Request) (string, error) 
 	link, err := i.lanInterface(ctx)
 	return link, lanlink.Advise(err, "dhcp")
 }
-
-// lanInterface calls LANInterface, or else chooses among Interfaces.
-func (c Config) lanInterface(ctx context.Context, subnets ...netip.Prefix) (string, error) {
-	if c.LANInterface != nil {
-		return c.LANInterface(ctx, subnets...)
-	}
-	if c.Interfaces == nil {
-		return "", errors.New("the host's interfaces are unknown; name one, as in dhcp=eth0")
-	}
-	addresses, uplink, err := c.Interfaces(ctx)
-	if err != nil {
-		return "", fmt.Errorf("read the host's interfaces: %w", err)
-	}
-	return lanlink.FromAddresses(addresses, uplink).Choose(subnets...)
-}

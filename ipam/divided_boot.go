@@ -76,10 +76,10 @@ func (d dividedSpace) allocatePrevious(ctx context.Context, p *pool, r addressRe
 // servesOnlyOverlays reports whether a pool is known to serve overlays and nothing else. If several pools have the
 // subnet, it is unknown which one is the overlay's. It calls the driver, so p.mu must not be held.
 func (i *IPAM) servesOnlyOverlays(p *pool) bool {
-	if i.onlyOverlays == nil || len(i.Tenant(p.Tenant()).poolsWithSubnet(p.Prefix)) != 1 {
+	if len(i.poolsWithSubnet(p.Tenant(), p.Prefix)) != 1 {
 		return false
 	}
-	return i.onlyOverlays(p.Tenant(), p.Prefix)
+	return i.driver.OnlyOverlays(p.Tenant(), p.Prefix)
 }
 
 // compareBlocks compares the blocks with other hosts. provisional means that none has confirmed them, as err says, and

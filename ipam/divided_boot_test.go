@@ -219,11 +219,11 @@ func TestDividedPreviousAddressLeavesQuarantineAfterPowerCut(t *testing.T) {
 	})
 }
 
-// watchOwnership returns a flag that Config.OwnershipChanged sets, from the host's next start on.
+// watchOwnership returns a flag that Driver.OwnershipChanged sets, from the host's next start on.
 func (s *site) watchOwnership() *atomic.Bool {
 	changed := new(atomic.Bool)
 	configure := s.more
-	s.more = func(c *Config) {
+	s.more = func(c *testConfig) {
 		configure(c)
 		c.OwnershipChanged = func() { changed.Store(true) }
 	}

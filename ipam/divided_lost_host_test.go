@@ -22,9 +22,9 @@ func newOverlaySites(t *testing.T) (*lan, []*site) {
 	l, all := newSites(t, 2)
 	for _, s := range all {
 		configure := s.more
-		s.more = func(c *Config) {
+		s.more = func(c *testConfig) {
 			configure(c)
-			c.OnlyOverlays = func(string, netip.Prefix) bool { return true }
+			c.OnlyOverlays = func(netip.Prefix) bool { return true }
 		}
 		s.again()
 	}
@@ -33,7 +33,7 @@ func newOverlaySites(t *testing.T) (*lan, []*site) {
 }
 
 func (s *site) blockMap() blocks.Map {
-	return s.Tenant("").poolsWithSubnet(netip.MustParsePrefix("10.44.0.0/24"))[0].blocks.Map()
+	return s.poolsWithSubnet("", netip.MustParsePrefix("10.44.0.0/24"))[0].blocks.Map()
 }
 
 func (s *site) wantPreviousOnly(want bool) {

@@ -184,6 +184,8 @@ func fillDivided(t *testing.T, hosts int, subnet string, room int) {
 // gossipPeers connects a host to the others by gossip, as package overlay does.
 type gossipPeers struct{ *gossip.Gossip }
 
+func (gossipPeers) ReachableSince() time.Time { return time.Time{} }
+
 func (c gossipPeers) Ask(ctx context.Context, host string, request []byte) ([]byte, error) {
 	return c.Question(ctx, host, request)
 }
@@ -233,7 +235,7 @@ func TestDividedSpaceWorksOverRealGossip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h.more = func(c *Config) { c.Peers, c.HostID = gossipPeers{g}, "id-"+name }
+		h.more = func(c *testConfig) { c.Peers, c.HostID = gossipPeers{g}, "id-"+name }
 		h.start()
 		running[n].Store(h.IPAM)
 		ctx, cancel := context.WithCancel(t.Context())

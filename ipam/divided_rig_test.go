@@ -197,13 +197,13 @@ func (l *lan) add(tb testing.TB, name string) *site {
 	s.testHost = &testHost{
 		tb: tb, path: filepath.Join(dir, "weft.db"), held: map[netip.Prefix][]string{}, name: name, hello: time.Second, minHosts: l.minHosts,
 		wrap: func(r recordStore) recordStore { return r },
-		more: func(c *Config) {
+		more: func(c *testConfig) {
 			var err error
 			if s.run, err = store.OpenBoot(filepath.Join(dir, "run.db"), fmt.Sprint(s.boot)); err != nil {
 				tb.Fatal(err)
 			}
 			c.Peers, c.Boot, c.HostID = s.port, s.run, s.port.id
-			c.Holders = func(netip.Prefix) []string {
+			c.NetworksWith = func(netip.Prefix) []string {
 				if s.creating.Load() {
 					return nil
 				}

@@ -142,7 +142,7 @@ func TestDividedHostUsesBlockThatArrivesAfterSearch(t *testing.T) {
 		beta := all[1]
 		var lookups atomic.Int32 // the number of calls of Used that remain until alpha leaves
 		configure := beta.more
-		beta.more = func(c *Config) {
+		beta.more = func(c *testConfig) {
 			configure(c)
 			used := c.Used
 			c.Used = func(p netip.Prefix) (func(netip.Addr) string, bool) {

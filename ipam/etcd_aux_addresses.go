@@ -82,7 +82,7 @@ func (i *IPAM) markAwaited(ctx context.Context, p *pool) {
 	}
 	ctx, cancel := i.withClusterTimeout(ctx, p.Pool)
 	defer cancel()
-	auxiliary := i.networksOf(p.Tenant()).Auxiliary(p.Prefix) // p.mu is not held, because this calls the driver
+	auxiliary := i.driver.Auxiliary(p.Tenant(), p.Prefix) // p.mu is not held, because this calls the driver
 	for a, rev := range revs {
 		if !auxiliary[a] {
 			continue

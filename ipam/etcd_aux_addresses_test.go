@@ -32,8 +32,8 @@ func newAuxHosts(t *testing.T, network string) *auxHosts {
 	x.all = []*testHost{newHost(t, "alpha", m), newHost(t, "beta", m), newHost(t, "gamma", m)}
 	for n, h := range x.all {
 		h.hello = auxWaitTime
-		h.more = func(c *Config) {
-			c.Holders = func(netip.Prefix) []string {
+		h.more = func(c *testConfig) {
+			c.NetworksWith = func(netip.Prefix) []string {
 				if !x.exists[n].Load() {
 					return nil
 				}

@@ -44,7 +44,7 @@ func (c sharedSpace) allocate(ctx context.Context, p *pool, r addressRequest) (a
 		return a, false, err
 	}
 	r.relist = c.relist // releases of other hosts may not be known yet
-	r.auxiliary = c.networksOf(p.Tenant()).Auxiliary(p.Prefix)
+	r.auxiliary = c.driver.Auxiliary(p.Tenant(), p.Prefix)
 	if c.mayBeAuxiliary(p, r) {
 		return c.claimAuxiliary(ctx, p, r)
 	}

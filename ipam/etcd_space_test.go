@@ -23,6 +23,7 @@ import (
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/testutil/drivertest"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 	"github.com/weftnet/weft/ipam/internal/allocator"
@@ -1256,7 +1257,7 @@ func FuzzClaims(f *testing.F) {
 		f.Add([]byte(s), []byte(`{"Version":1,"Pools":{"10.44.0.0/30":{"Hosts":{"alpha":{"Name":"alpha"}}}}}`))
 	}
 	f.Fuzz(func(t *testing.T, claim, pools []byte) {
-		i, err := New(Config{Store: new(store.Bolt), Host: func(context.Context) ([]netip.Prefix, error) { return nil, nil }, HostID: "alpha", Log: nullLog()})
+		i, err := New(Config{Store: new(store.Bolt), Driver: drivertest.New(drivertest.NoNetworks()), Host: func(context.Context) ([]netip.Prefix, error) { return nil, nil }, HostID: "alpha", Log: nullLog()})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -201,7 +201,7 @@ func (i *IPAM) restoreRecord(ctx context.Context, c cleanup) error {
 		return nil
 	}
 	g := etcdclaims.Grant{As: allocator.Explicit, Name: owner}
-	if i.networksOf(p.Tenant()).Auxiliary(p.Prefix)[c.addr] {
+	if i.driver.Auxiliary(p.Tenant(), p.Prefix)[c.addr] {
 		g.As = allocator.Auxiliary
 	}
 	rev, err := i.shared.Take(ctx, p.Pool, c.addr, g)

@@ -31,73 +31,32 @@ import (
 // those whose context ended.
 type recordStore = records.Store
 
-// Config holds the dependencies and settings of an IPAM.
+// Config holds the dependencies and settings of an IPAM. The dependencies are required unless they say otherwise.
 type Config struct {
-	Store recordStore
+	Store  recordStore
+	Driver Driver
 	// Host returns the host's routes, its addresses with their host bits, and its DNS resolvers as single-address
 	// prefixes. Automatic pools overlap none of them.
 	Host func(context.Context) ([]netip.Prefix, error)
-	// Addressed returns the host's addresses on a link. If it is nil, the host is assumed to have none.
+	// Addressed returns the host's addresses on a link.
 	Addressed func(ctx context.Context, link string) ([]netip.Prefix, error)
 	// LANInterface returns the interface of the LAN with one of the subnets, or without subnets that of the default route.
 	LANInterface func(ctx context.Context, subnets ...netip.Prefix) (string, error)
-	// Interfaces returns the host's addresses by interface, and the interface of the main table's default route, "" if
-	// there is none. It is used if LANInterface is nil. If both are nil, dhcp=auto is refused.
-	Interfaces func(context.Context) (addresses map[string][]netip.Prefix, uplink string, err error)
-	// Holders returns the IDs of weft's networks that have exactly this subnet, in ascending
-	// order.
-	Holders func(netip.Prefix) (networkIDs []string)
-	// Parents returns the LAN interfaces of weft's networks that have exactly this subnet, and "" for a network that is
-	// on no LAN. If Parents is nil, the interfaces are unknown.
-	Parents func(netip.Prefix) []string
 	// LeaderAssigns means that the leader of a swarm assigns the addresses of its networks (SCOPE=global). Otherwise,
 	// each node does.
 	LeaderAssigns bool
-	// CheckFree probes the LAN of the network with this subnet, and returns an error that names the user of the
-	// address, if any. If CheckFree is nil, the check is skipped.
-	CheckFree func(ctx context.Context, pool netip.Prefix, a netip.Addr) error
 	// Probe checks whether a device on the LAN of a link uses an address. It serves networks of other drivers, which
-	// CheckFree does not check. If Probe is nil, the check is skipped.
+	// the driver's CheckFree does not check.
 	Probe func(ctx context.Context, link string, a netip.Addr) (device string, taken bool, err error)
-	// Used returns a function that names the use of an address in weft's network with exactly this subnet: an endpoint,
-	// a setting of the network, or "" for none. ok is false if the uses are unknown. The text is for messages only.
-	Used func(netip.Prefix) (by func(netip.Addr) string, ok bool)
-	// Auxiliary returns the --aux-address values of weft's networks with exactly this subnet, and Gateways their
-	// gateways. Either may be nil.
-	Auxiliary, Gateways func(netip.Prefix) map[netip.Addr]bool
-	// Holds reports whether an endpoint has an address of weft's network with exactly this subnet, and the engine has
-	// not begun to delete that endpoint. If Holds is nil, no endpoint has an address.
-	Holds func(context.Context, netip.Prefix, netip.Addr) bool
-	// Lost returns the addresses of endpoints that have lost their link, in weft's networks with exactly this subnet.
-	// If Lost is nil, no endpoint has lost its link.
-	Lost func(netip.Prefix) map[netip.Addr]bool
-	// Elsewhere returns a function that names the other host whose container has an address of the network with exactly
-	// this subnet. The function is called for many addresses with a pool locked, so it must not wait. Elsewhere is nil
-	// if there are no other hosts.
-	Elsewhere func(netip.Prefix) func(netip.Addr) (host string, ok bool)
-	// Tenants returns the functions above for the networks of a tenant; those in Config know only networks without one.
-	// Tenants is nil if the network driver has no tenants.
-	Tenants func(name string) Networks
-	// DHCP is the client for the DHCP servers of LANs. If it is nil, DHCP is not available.
+	// DHCP is the client for the DHCP servers of LANs.
 	DHCP leases.Servers
-	// DeriveDUID is called when this host first needs a DUID. If it is nil or returns nil, the DUID is random.
+	// DeriveDUID is called when this host first needs a DUID. If it returns nil, the DUID is random.
 	DeriveDUID func() []byte
-	// PoolUsers counts a tenant's networks that are known to have a subnet from this IPAM, and whose driver checks
-	// [IPAM.LeasePending] for each new endpoint. If it is nil, no lease is pending.
-	PoolUsers func(tenant string, subnet netip.Prefix) int
-	// AcceptsPlaceholder reports whether the networks with an IPv6 subnet accept an address outside it for a container
-	// without a DHCPv6 lease. If it is nil, none does.
-	AcceptsPlaceholder func(subnet netip.Prefix) bool
-	// LinkToLAN returns the present name of a network's link, or "" while it is missing. in is an address of its LAN. If
-	// LinkToLAN is nil, links keep their names.
-	LinkToLAN func(ctx context.Context, link string, in netip.Addr) string
-	// State is the directory with the sockets and tokens of address servers. Label passes on labels that an address
-	// server sent after the endpoint was created.
+	// State is the directory with the sockets and tokens of address servers.
 	State string
-	Label prefetch.Labeler
 	// Pools has the ranges for automatic pools. An IP family without a range uses the defaults.
 	Pools []options.Range
-	// PreferRareSubnets reports whether the default IPv4 ranges begin with those of [options.ChooseRare]. It may be nil.
+	// PreferRareSubnets reports whether the default IPv4 ranges begin with those of [options.ChooseRare].
 	PreferRareSubnets func() bool
 	// Shared is the cluster's store, for address spaces that its hosts share. It is nil if there is no cluster.
 	Shared interface {
@@ -107,11 +66,6 @@ type Config struct {
 	// Peers are the other hosts, for address spaces that they divide without a common store. The field is nil if there
 	// are no such hosts.
 	Peers divided.Peers
-	// OnlyOverlays reports whether a tenant has a subnet on an overlay, and its addresses appear nowhere else. A host may
-	// then assign from unconfirmed blocks, so the driver has to follow [IPAM.Ownership]. It may be nil.
-	OnlyOverlays func(tenant string, subnet netip.Prefix) bool
-	// OwnershipChanged is called when [IPAM.Ownership] may have other results. It must not block, and may be nil.
-	OwnershipChanged func()
 	// Boot stores state that only needs to last until a reboot. If Boot is nil, that state is lost when the process
 	// ends.
 	Boot recordStore
@@ -132,7 +86,7 @@ type IPAM struct {
 	store         records.Disk
 	host          func(context.Context) ([]netip.Prefix, error)
 	addressed     func(context.Context, string) ([]netip.Prefix, error)
-	linkToLAN     func(context.Context, string, netip.Addr) string
+	driver        Driver
 	leaderAssigns bool
 	probe         func(context.Context, string, netip.Addr) (string, bool, error)
 	log           logrus.FieldLogger
@@ -169,22 +123,13 @@ type IPAM struct {
 	given []options.Range // the configured ranges for automatic pools; an IP family may have none
 	ula   netip.Prefix    // a random ULA prefix, used if none is stored on disk
 
-	preferRareSubnets func() bool // see Config; may be nil
+	preferRareSubnets func() bool // see [Config.PreferRareSubnets]
 
 	lanInterface func(context.Context, ...netip.Prefix) (string, error)
-
-	networks Networks // the callbacks for networks without a tenant; see networksOf
-	tenants  func(name string) Networks
 
 	epoch epoch
 
 	cleanups [places]cleanupQueue
-
-	poolUsers func(tenant string, subnet netip.Prefix) int // see [Config.PoolUsers]
-
-	acceptsPlaceholder func(subnet netip.Prefix) bool // see [Config.AcceptsPlaceholder]
-
-	onlyOverlays func(tenant string, subnet netip.Prefix) bool // see [Config.OnlyOverlays]
 
 	turn sync.Mutex // serializes tryTurn, and guards no field
 
@@ -204,28 +149,23 @@ type IPAM struct {
 
 // New returns an IPAM without pools; Load reads them.
 func New(c Config) (*IPAM, error) {
-	if c.Store == nil || c.Host == nil || c.Log == nil || (c.Shared != nil || c.Peers != nil) && c.HostID == "" {
-		return nil, errors.New("ipam: store, host and log are required, and with a cluster the host's ID")
+	if c.Store == nil || c.Driver == nil || c.Host == nil || c.Log == nil || (c.Shared != nil || c.Peers != nil) && c.HostID == "" {
+		return nil, errors.New("ipam: store, driver, host and log are required, and with a cluster the host's ID")
 	}
 	i := &IPAM{
-		store: records.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, linkToLAN: c.LinkToLAN, leaderAssigns: c.LeaderAssigns,
+		store: records.Disk{Store: c.Store}, host: c.Host, addressed: c.Addressed, driver: c.Driver, leaderAssigns: c.LeaderAssigns,
 		probe: c.Probe, log: c.Log, now: clock.Now, preferRareSubnets: c.PreferRareSubnets,
 		history: history.New(c.History, c.Store), pools: map[space.Pool]*pool{}, given: c.Pools, ula: options.NewULA(),
-		divides: c.Peers != nil, lanInterface: c.lanInterface, notes: map[netip.Prefix]requestNote{}, savedBindings: savedbindings.New(c.Store),
-		networks: c.networks(), tenants: c.Tenants, poolUsers: c.PoolUsers, acceptsPlaceholder: c.AcceptsPlaceholder,
-		onlyOverlays: c.OnlyOverlays,
-	}
-	if i.addressed == nil {
-		i.addressed = func(context.Context, string) ([]netip.Prefix, error) { return nil, nil }
+		divides: c.Peers != nil, lanInterface: c.LANInterface, notes: map[netip.Prefix]requestNote{}, savedBindings: savedbindings.New(c.Store),
 	}
 	if c.Shared != nil {
 		i.feed = c.Shared
 	}
 	i.divided = divided.New(divided.Config{
-		ID: c.HostID, Name: c.HostName, Peers: c.Peers, Store: c.Store, Boot: c.Boot, Log: c.Log, OwnershipChanged: c.OwnershipChanged,
+		ID: c.HostID, Name: c.HostName, Peers: c.Peers, Store: c.Store, Boot: c.Boot, Log: c.Log, OwnershipChanged: c.Driver.OwnershipChanged,
 		Has:           func(k space.Pool) bool { return i.pool(k).open() },
 		SavedBindings: i.savedAddresses,
-		Auxiliary:     func(k space.Pool, a netip.Addr) bool { return i.networksOf(k.Tenant()).Auxiliary(k.Prefix)[a] },
+		Auxiliary:     func(k space.Pool, a netip.Addr) bool { return i.driver.Auxiliary(k.Tenant(), k.Prefix)[a] },
 		Overlap: func(k space.Pool) (subnet netip.Prefix, ok bool) {
 			if list := i.overlaps(k); len(list) > 0 {
 				return list[0].Prefix, true
@@ -244,7 +184,7 @@ func New(c Config) (*IPAM, error) {
 	i.dhcp.Rebooted = c.Rebooted
 	i.prefetch = &prefetch.Client{
 		ID: c.HostID, Name: c.HostName, Dir: c.State, CallTime: prefetch.CallTime, SyncInterval: prefetch.SyncInterval, HandoverTime: prefetch.HandoverTime,
-		Disk: c.Store, Label: c.Label, Now: i.clock, Log: c.Log, Wake: make(chan struct{}, 1),
+		Disk: c.Store, Label: c.Driver.SetLabels, Now: i.clock, Log: c.Log, Wake: make(chan struct{}, 1),
 	}
 	i.auxWaitTime = auxWaitTime
 	i.sharedTime = sharedTime
@@ -268,7 +208,7 @@ func (i *IPAM) lockChanges(ctx context.Context, at place) (func(), error) {
 
 // holder returns the network that has a pool's subnet and tenant; of several, the one with the lowest ID.
 func (i *IPAM) holder(k space.Pool) (networkID string, ok bool) {
-	if ids := i.networksOf(k.Tenant()).Holders(k.Prefix); len(ids) > 0 {
+	if ids := i.driver.NetworksWith(k.Tenant(), k.Prefix); len(ids) > 0 {
 		return ids[0], true
 	}
 	return "", false

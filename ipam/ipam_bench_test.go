@@ -12,6 +12,7 @@ import (
 
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
+	"github.com/weftnet/weft/internal/testutil/drivertest"
 	"github.com/weftnet/weft/ipam/internal/allocator"
 	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/options"
@@ -241,7 +242,7 @@ func BenchmarkLoad(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		i, err := New(Config{Store: h.bolt, Host: h.IPAM.host, Log: h.IPAM.log})
+		i, err := New(Config{Store: h.bolt, Driver: drivertest.New(drivertest.NoNetworks()), Host: h.IPAM.host, Log: h.IPAM.log})
 		if err == nil {
 			err = i.Load(b.Context())
 		}

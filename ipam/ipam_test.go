@@ -21,7 +21,10 @@ import (
 	"golang.org/x/sync/errgroup"
 	"pgregory.net/rapid"
 
+	"github.com/weftnet/weft/internal/allocation"
+	"github.com/weftnet/weft/internal/lanlink"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/testutil/drivertest"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 	"github.com/weftnet/weft/ipam/internal/etcdclaims"
@@ -48,14 +51,21 @@ type testHost struct {
 	// In a cluster, shared is the cluster store as this host sees it, and name is the host's name.
 	shared   cluster
 	name     string
-	more     func(*Config) // a hook that applies further settings to the Config at each start
-	hello    time.Duration // how long hosts wait for each other; 0 selects the default
-	minHosts int           // see [divided.Manager.MinHosts]
-	limit    time.Duration // timeout of a request to the cluster; 0 selects the default
-	stop     func()        // the function that ends the background loops
-	clock    time.Time     // the current time; if zero, the real clock is used
-	keep     time.Duration // retention of the history; 0 means a month
+	more     func(*testConfig)   // a hook that applies further settings to the Config at each start
+	hello    time.Duration       // how long hosts wait for each other; 0 selects the default
+	minHosts int                 // see [divided.Manager.MinHosts]
+	limit    time.Duration       // timeout of a request to the cluster; 0 selects the default
+	stop     func()              // the function that ends the background loops
+	clock    time.Time           // the current time; if zero, the real clock is used
+	keep     time.Duration       // retention of the history; 0 means a month
+	networks *drivertest.Answers // the answers of the driver; each start replaces them
 	*IPAM
+}
+
+// testConfig is an IPAM's configuration, and the answers of its driver.
+type testConfig struct {
+	Config
+	*drivertest.Answers
 }
 
 const month = 720 * time.Hour
@@ -82,17 +92,25 @@ func (h *testHost) start() {
 	}
 	log, hook := test.NewNullLogger()
 	h.log = hook
-	c := Config{
+	h.networks = drivertest.NoNetworks()
+	h.networks.NetworksWith = func(p netip.Prefix) []string { return h.held[p] }
+	c := testConfig{Answers: h.networks}
+	c.Config = Config{
 		Store: h.wrap(h.bolt), Log: log, Pools: h.pools, Shared: h.shared, HostID: "id-" + h.name, HostName: h.name, History: cmp.Or(h.keep, month),
 		Host:          func(context.Context) ([]netip.Prefix, error) { return h.host, nil },
 		LeaderAssigns: h.leaderAssigns,
-		Holders:       func(p netip.Prefix) []string { return h.held[p] },
-		Used:          func(netip.Prefix) (func(netip.Addr) string, bool) { return nil, false },
+		Driver:        drivertest.New(h.networks),
+
+		Addressed:         func(context.Context, string) ([]netip.Prefix, error) { return nil, nil },
+		LANInterface:      func(context.Context, ...netip.Prefix) (string, error) { return "", lanlink.ErrNoRoute },
+		Probe:             func(context.Context, string, netip.Addr) (string, bool, error) { return "", false, nil },
+		DeriveDUID:        func() []byte { return nil },
+		PreferRareSubnets: func() bool { return false },
 	}
 	if h.more != nil {
 		h.more(&c)
 	}
-	h.IPAM, err = New(c)
+	h.IPAM, err = New(c.Config)
 	if err != nil {
 		h.tb.Fatal(err)
 	}
@@ -184,6 +202,7 @@ func (h *testHost) do(line string) string {
 				req.Options[k] = v
 			}
 		}
+		ctx = allocation.WithTenant(ctx, req.Options["tenant"]) // no network follows, so waiting for another tenant's is useless
 		r, err := h.RequestPool(ctx, req)
 		if err != nil {
 			return "error: " + err.Error()
@@ -707,7 +726,7 @@ func TestUnknownPoolIsLogged(t *testing.T) {
 
 func TestRequestsFailBeforeLoad(t *testing.T) {
 	h := newTestHost(t)
-	i, err := New(Config{Store: h.bolt, Log: nullLog(), Host: func(context.Context) ([]netip.Prefix, error) { return nil, nil }})
+	i, err := New(Config{Store: h.bolt, Driver: drivertest.New(drivertest.NoNetworks()), Log: nullLog(), Host: func(context.Context) ([]netip.Prefix, error) { return nil, nil }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -736,7 +755,7 @@ func TestLoadRefusesBadRecords(t *testing.T) {
 		if err := h.bolt.Set(t.Context(), key, []byte(value)); err != nil {
 			t.Fatal(err)
 		}
-		i, err := New(Config{Store: h.bolt, Log: nullLog(), Host: h.IPAM.host})
+		i, err := New(Config{Store: h.bolt, Driver: drivertest.New(drivertest.NoNetworks()), Log: nullLog(), Host: h.IPAM.host})
 		if err != nil {
 			t.Fatal(err)
 		}

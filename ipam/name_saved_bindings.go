@@ -22,10 +22,10 @@ import (
 // parentsOf returns the LAN interfaces of weft's networks that may have a pool. It calls the driver, so the caller holds
 // no lock of a pool.
 func (i *IPAM) parentsOf(k space.Pool) []string {
-	if i.networks.Parents == nil || k.DHCP() != "" { // the space of a DHCP pool names the interface
+	if k.DHCP() != "" { // the space of a DHCP pool names the interface
 		return nil
 	}
-	list := i.networksOf(k.Tenant()).Parents(k.Prefix)
+	list := i.driver.LinksWith(k.Tenant(), k.Prefix)
 	slices.Sort(list)
 	return slices.Compact(list)
 }

@@ -193,7 +193,7 @@ func TestNameKeepsAddressWhenNetworkIsRecreated(t *testing.T) {
 			t.Parallel()
 			var parents []string
 			h, id := newFrozenHost(t), ""
-			h.more = func(c *Config) { c.Parents = func(netip.Prefix) []string { return parents } }
+			h.more = func(c *testConfig) { c.LinksWith = func(netip.Prefix) []string { return parents } }
 			h.restart()
 			for line := range strings.SplitSeq(strings.TrimSpace(script), "\n") {
 				call, want, _ := strings.Cut(strings.TrimSpace(line), " ->")

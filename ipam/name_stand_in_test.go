@@ -172,7 +172,7 @@ func TestServiceStartsAfterHooksWithDHCP(t *testing.T) {
 			l, server := newPendingHost(t)
 			server.err = nil
 			c.before(l)
-			l.poolUsers = func(string, netip.Prefix) int { return 1 } // a reboot forgets it
+			l.networks.PoolUsers = func(netip.Prefix) int { return 1 } // a reboot forgets it
 			for _, container := range []string{"zen_bell", "zen_bohr", "web", "zen_bell2", "web"} {
 				l.attach(container, c.mac)
 				l.startContainer("zen_curie", firstLeased, "error: address 10.77.0.100 ")

@@ -37,8 +37,7 @@ type pool struct {
 	claims *etcdclaims.Cache // the cache of all hosts' address claims; nil outside shared spaces
 	leases *leases.Table     // the lease table; nil without a DHCP server
 	unsure bool              // writing the pool's record failed, so the disk may differ from memory
-	// parents has the LAN interfaces of the pool's networks, as of the last request for an address; see
-	// [Config.Parents].
+	// parents has the LAN interfaces of the pool's networks, as of the last request for an address.
 	parents []string
 	grant   poolGrant
 	// lastAddress is the address that was assigned last, and lastID the pool ID in its request.

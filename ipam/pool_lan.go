@@ -34,10 +34,7 @@ func (i *IPAM) hostInSubnet(ctx context.Context, link string, subnet netip.Prefi
 
 // presentName returns the name that a network's link has now.
 func (i *IPAM) presentName(ctx context.Context, link string, subnet netip.Prefix) string {
-	if i.linkToLAN == nil {
-		return link
-	}
-	return cmp.Or(i.linkToLAN(ctx, link, subnet.Addr()), link)
+	return cmp.Or(i.driver.LinkToLAN(ctx, link, subnet.Addr()), link)
 }
 
 // noteRenamedLinks tells the lease tables whether the pools that have p's subnet on another link are on its LAN.

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/weftnet/weft/internal/lanlink"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
@@ -61,10 +62,13 @@ func TestNewNetworkIsRefusedForARangeWithHostBits(t *testing.T) {
 func TestDHCPTrueChoosesTheInterfaceAndRefusesAnotherParent(t *testing.T) {
 	h := newTestHost(t)
 	subnet := netip.MustParsePrefix(leasedSubnet)
-	h.more = func(c *Config) {
+	h.more = func(c *testConfig) {
 		c.DHCP = &modelServer{now: time.Now, step: func(do func() error) error { return do() }, leases: map[netip.Addr]serverLease{}}
-		c.Interfaces = func(context.Context) (map[string][]netip.Prefix, string, error) {
-			return map[string][]netip.Prefix{"lan0": {netip.MustParsePrefix("10.77.0.2/24")}}, "eth0", nil
+		c.LANInterface = func(_ context.Context, subnets ...netip.Prefix) (string, error) {
+			return lanlink.Host{Defaults: []string{"eth0"}, Links: []lanlink.Link{
+				{Name: "lan0", Ethernet: true, Carrier: true, Addrs: []netip.Prefix{netip.MustParsePrefix("10.77.0.2/24")}},
+				{Name: "eth0", Ethernet: true, Carrier: true},
+			}}.Choose(subnets...)
 		}
 	}
 	h.restart()
@@ -122,7 +126,7 @@ func TestSourceReturnsRangeThatOnlyThisHostAssigns(t *testing.T) {
 	h.do("pool local 10.1.0.0/24")
 	h.do("pool local 10.2.0.0/24 sub 10.2.0.128/25")
 	for pool, want := range map[string]string{"10.1.0.0/24": "10.1.0.0/24", "10.2.0.0/24": "10.2.0.128/25", "10.3.0.0/24": "", "10.2.0.0/16": ""} {
-		got, space := h.Source(netip.MustParsePrefix(pool))
+		got, space := h.Source("", netip.MustParsePrefix(pool))
 		if got.IsValid() != (want != "") || got.IsValid() && got.String() != want || space != "/" {
 			t.Errorf("%s: %s, %s; want %q", pool, got, space, want)
 		}
@@ -139,12 +143,12 @@ func TestSourceNamesDividedSpaceAlikeOnAllHosts(t *testing.T) {
 		beta: pool local 10.44.0.0/24 space=blue -> P`)
 	want := "blue/" + all[0].blocksOf(div24).Origin
 	for _, s := range all {
-		if alone, space := s.Source(netip.MustParsePrefix("10.44.0.0/24")); alone.IsValid() || space != want {
+		if alone, space := s.Source("", netip.MustParsePrefix("10.44.0.0/24")); alone.IsValid() || space != want {
 			t.Errorf("%s: %s, %q; want no range, and %q", s.name, alone, space, want)
 		}
 	}
 	play(t, l, all, div24, "beta: pool local 10.44.0.0/24 -> weft-local,10.44.0.0/24")
-	if alone, space := all[1].Source(netip.MustParsePrefix("10.44.0.0/24")); alone.IsValid() || space != "" {
+	if alone, space := all[1].Source("", netip.MustParsePrefix("10.44.0.0/24")); alone.IsValid() || space != "" {
 		t.Errorf("with two pools: %s, %q", alone, space)
 	}
 }

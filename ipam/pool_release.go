@@ -117,13 +117,13 @@ func (p *pool) stopAssigning() (writes []*busy) {
 // has the links of those networks, "" for none. A pool that may belong to one of them is kept, and stays is true: of
 // two networks on one link, it is unknown which has which pool. If dropping a pool fails, the cleanup loop retries,
 // because a second `weft network forget` would find no network.
-func (t Tenant) ForgetPool(ctx context.Context, prefix netip.Prefix, others []string) (stays bool, err error) {
-	if err := t.ipam.ready(); err != nil {
+func (i *IPAM) ForgetPool(ctx context.Context, tenant string, prefix netip.Prefix, others []string) (stays bool, err error) {
+	if err := i.ready(); err != nil {
 		return false, err
 	}
-	used, _ := t.ipam.networksOf(t.name).Used(prefix)
+	used, _ := i.driver.Used(tenant, prefix)
 	var list []*pool
-	for _, p := range t.poolsWithSubnet(prefix) {
+	for _, p := range i.poolsWithSubnet(tenant, prefix) {
 		p.mu.Lock()
 		p.Doubtful() // the next network with the subnet takes the pool over, unless the pool is used before that
 		keep := len(others) > 0 && (p.DHCP() == "" || slices.Contains(others, p.DHCP()) || p.servesLocked(used))
@@ -137,7 +137,7 @@ func (t Tenant) ForgetPool(ctx context.Context, prefix netip.Prefix, others []st
 		p.mu.Unlock()
 	}
 	for _, p := range list {
-		err = errors.Join(err, t.ipam.runCleanup(ctx, cleanup{pool: p}))
+		err = errors.Join(err, i.runCleanup(ctx, cleanup{pool: p}))
 	}
 	return stays, err
 }

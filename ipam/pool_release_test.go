@@ -18,13 +18,13 @@ func TestForgetPoolKeepsBothPoolsOfOneLink(t *testing.T) {
 		l.addressFor(id, "", "")
 	}
 	prefix := netip.MustParsePrefix(leasedSubnet)
-	if stays, err := l.ForgetPool(t.Context(), prefix, []string{"lan0"}); err != nil || !stays {
+	if stays, err := l.ForgetPool(t.Context(), "", prefix, []string{"lan0"}); err != nil || !stays {
 		t.Errorf("stays %v, %v", stays, err)
 	}
 	if n := len(l.Status(t.Context()).Pools); n != 2 || len(l.server.leases) != 2 {
 		t.Errorf("%d pools, leased %v: want both", n, l.server.leases)
 	}
-	if stays, err := l.ForgetPool(t.Context(), prefix, nil); err != nil || stays {
+	if stays, err := l.ForgetPool(t.Context(), "", prefix, nil); err != nil || stays {
 		t.Errorf("the last one: stays %v, %v", stays, err)
 	}
 	if n := len(l.Status(t.Context()).Pools); n != 0 || len(l.server.leases) != 0 {
@@ -51,7 +51,7 @@ func TestForgetPoolDropsPoolIfOtherNetworkIsElsewhere(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			stays, err := l.ForgetPool(t.Context(), netip.MustParsePrefix(leasedSubnet), c.others)
+			stays, err := l.ForgetPool(t.Context(), "", netip.MustParsePrefix(leasedSubnet), c.others)
 			if err != nil || stays != c.keeps {
 				t.Errorf("stays %v, %v", stays, err)
 			}
@@ -74,7 +74,7 @@ func TestForgetPoolKeepsPoolWithLeaseInUse(t *testing.T) {
 	l.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(a netip.Addr) string { return map[netip.Addr]string{has: "endpoint e1"}[a] }, true
 	}
-	if stays, err := l.ForgetPool(t.Context(), netip.MustParsePrefix(leasedSubnet), []string{"lan0.5"}); err != nil || !stays || len(l.server.leases) != 1 {
+	if stays, err := l.ForgetPool(t.Context(), "", netip.MustParsePrefix(leasedSubnet), []string{"lan0.5"}); err != nil || !stays || len(l.server.leases) != 1 {
 		t.Errorf("stays %v, %v, leased %v", stays, err, l.server.leases)
 	}
 }
@@ -88,7 +88,7 @@ func TestForgetPoolMakesSubnetReusableAfterLastNetwork(t *testing.T) {
 	h.networks.Used = func(netip.Prefix) (func(netip.Addr) string, bool) {
 		return func(netip.Addr) string { return "" }, still
 	}
-	if stays, err := h.ForgetPool(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), []string{""}); err != nil || !stays {
+	if stays, err := h.ForgetPool(t.Context(), "", netip.MustParsePrefix("10.1.0.0/24"), []string{""}); err != nil || !stays {
 		t.Errorf("stays %v, %v", stays, err)
 	}
 	if got := h.do("pool local 10.1.0.0/24"); !strings.HasPrefix(got, "error") {
@@ -109,7 +109,7 @@ func TestForgetPoolFinishesAfterDiskFailure(t *testing.T) {
 		h.do("addr " + h.do("pool local 10.1.0.0/24"))
 		f := &faulty{recordStore: h.store, at: 0, mode: "fail"}
 		h.store.Store = f
-		if _, err := h.ForgetPool(t.Context(), netip.MustParsePrefix("10.1.0.0/24"), nil); err == nil {
+		if _, err := h.ForgetPool(t.Context(), "", netip.MustParsePrefix("10.1.0.0/24"), nil); err == nil {
 			t.Error("no error")
 		}
 		if again {
@@ -136,7 +136,7 @@ func TestForgetPoolKeepsAddressesOfSharedPool(t *testing.T) {
 		t.Fatal(got)
 	}
 	h.do("addr " + blue16)
-	if stays, err := h.ForgetPool(t.Context(), netip.MustParsePrefix("10.44.0.0/16"), nil); err != nil || stays {
+	if stays, err := h.ForgetPool(t.Context(), "", netip.MustParsePrefix("10.44.0.0/16"), nil); err != nil || stays {
 		t.Errorf("stays %v, %v", stays, err)
 	}
 	if got := h.do(again); got != blue16 {

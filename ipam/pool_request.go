@@ -102,8 +102,8 @@ func short(id string) string { return id[:min(len(id), 12)] }
 // So a request counts as repeated if it names exactly the range of a network that has been idle since the start. Any
 // other request comes from another network.
 func (i *IPAM) requestExistingPoolLocked(ctx context.Context, p *pool, r options.Request) error {
-	held := i.networksOf(p.Tenant()).Holders(p.Prefix)
-	auxiliary := i.networksOf(p.Tenant()).Auxiliary(p.Prefix)
+	held := i.driver.NetworksWith(p.Tenant(), p.Prefix)
+	auxiliary := i.driver.Auxiliary(p.Tenant(), p.Prefix)
 	count, swarms := len(held), slices.ContainsFunc(held, swarm.IsNetwork)
 	d, err := p.draftRequest(r, count, swarms)
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/weftnet/weft/internal/testutil/drivertest"
 	"github.com/weftnet/weft/ipam/internal/records"
 	"github.com/weftnet/weft/ipam/space"
 )
@@ -265,13 +266,13 @@ func TestExplicitGatewayIsNoLongerReportedAsAutomatic(t *testing.T) {
 		t.Fatal(got)
 	}
 	pool, gateway := netip.MustParsePrefix("10.1.0.0/24"), netip.MustParseAddr("10.1.0.1")
-	if _, guessed, _ := h.Chosen(pool, gateway); !guessed {
+	if _, guessed, _ := h.Chosen("", pool, gateway); !guessed {
 		t.Error("the first one's was typed")
 	}
 	if got := h.do("gw " + h.do("pool local 10.1.0.0/24 sub 10.1.0.64/26") + " 10.1.0.1"); got != "10.1.0.1/24" {
 		t.Fatal(got)
 	}
-	if _, guessed, ours := h.Chosen(pool, gateway); guessed || !ours {
+	if _, guessed, ours := h.Chosen("", pool, gateway); guessed || !ours {
 		t.Errorf("the second one's was guessed: %v, %v", guessed, ours)
 	}
 }
@@ -309,7 +310,7 @@ func TestLoadReadsOldPoolRecordAndRejectsBadRanges(t *testing.T) {
 		if err := put(`{"Version":1,"SubPool":"10.1.0.64/26","More":[` + more + `]}`); err != nil {
 			t.Fatal(err)
 		}
-		if i, err := New(Config{Store: h.bolt, Host: h.IPAM.host, Log: h.IPAM.log}); err != nil || i.Load(t.Context()) == nil {
+		if i, err := New(Config{Store: h.bolt, Driver: drivertest.New(drivertest.NoNetworks()), Host: h.IPAM.host, Log: h.IPAM.log}); err != nil || i.Load(t.Context()) == nil {
 			t.Errorf("a range %s more is read, %v", more, err)
 		}
 	}

@@ -89,7 +89,7 @@ func TestFailedRestoreKeepsAddressesAtServer(t *testing.T) {
 				t.Errorf("the server has freed the running container's address, and has %v", s.addressesOf("a"))
 			}
 
-			h.Expect(siteSubnet)
+			h.Expect("", siteSubnet)
 			_, err = h.RequestPool(ctx, req)
 			must(t, err)
 			h.after(0)
@@ -117,7 +117,7 @@ func TestFailedRestoreKeepsClaimsInCluster(t *testing.T) {
 		must(t, err)
 		_, err = h.ReleasePool(ctx, ipam.ReleasePoolRequest{PoolID: created.PoolID})
 		must(t, err)
-		h.Expect(netip.MustParsePrefix("10.44.0.0/16"))
+		h.Expect("", netip.MustParsePrefix("10.44.0.0/16"))
 		expect(t, all, `
 			beta: addr BLUE 10.44.0.9 -> error: …is held by host alpha…
 			alpha: pool local 10.44.0.0/16 space=blue -> BLUE

@@ -53,7 +53,7 @@ func (i *IPAM) choosePoolLocked(ctx context.Context, r options.Request) (subnet 
 func (i *IPAM) firstFreeSubnet(ranges []options.Range, bits int, avoid []netip.Prefix) (netip.Prefix, error) {
 	isIPv4 := func(r options.Range) bool { return r.Prefix.Addr().Is4() }
 	defaults := isIPv4(ranges[0]) && !slices.ContainsFunc(i.given, isIPv4)
-	if defaults && i.preferRareSubnets != nil && i.preferRareSubnets() {
+	if defaults && i.preferRareSubnets() {
 		if subnet, ok := options.ChooseRare(bits, avoid); ok {
 			return subnet, nil
 		}

@@ -138,7 +138,7 @@ func (i *IPAM) requestServerPool(ctx context.Context, r options.Request) (id spa
 		return id, router, err
 	}
 	r.Pool = s.Key()
-	for _, p := range i.Tenant("").poolsWithSubnet(r.Prefix) {
+	for _, p := range i.poolsWithSubnet("", r.Prefix) {
 		// Pools and server networks map one to one: a second pool would treat the first pool's addresses as orphans.
 		if samePool := p.Pool == r.Pool; p.open() && samePool != s.Same(p.prefetched) {
 			err = i.inUse(r.Prefix, p)
@@ -167,6 +167,9 @@ func (p owner) Contents() (*allocator.Allocator, int) {
 func (i *IPAM) PrefetchPool(subnet netip.Prefix, a netip.Addr) *prefetch.Pool {
 	return i.prefetch.Find(subnet, a)
 }
+
+// Served reports whether an address server grants the addresses of a subnet.
+func (i *IPAM) Served(subnet netip.Prefix) bool { return i.PrefetchPool(subnet, netip.Addr{}) != nil }
 
 // Bind tells the subnet's address server, if there is one, which endpoint uses an address. See [prefetch.Pool.Bind].
 func (i *IPAM) Bind(ctx context.Context, q ipamapi.Request, chosenMAC bool) (labels map[string]string, err error) {

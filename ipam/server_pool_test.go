@@ -36,10 +36,10 @@ func TestServerPoolAllocatesPrefetchesAndReleases(t *testing.T) {
 	if got := s.addressesOf("a"); len(got) != 4+8 || h.state().Spare != 8 {
 		t.Error("in use and spare:", got, h.state())
 	}
-	if _, name := h.Source(siteSubnet); name != "server=URL/" {
+	if _, name := h.Source("", siteSubnet); name != "server=URL/" {
 		t.Error("other hosts of an overlay learn of space", name)
 	}
-	if l, _ := h.Lease("", siteSubnet, netip.MustParseAddr("10.88.0.2")); fmt.Sprint(l.MTU, l.Routes) != "1400 [{10.7.0.0/16 10.88.0.254}]" {
+	if l, _ := h.DHCPSettings("", siteSubnet, netip.MustParseAddr("10.88.0.2")); fmt.Sprint(l.MTU, l.Routes) != "1400 [{10.7.0.0/16 10.88.0.254}]" {
 		t.Error("MTU and routes:", l.MTU, l.Routes)
 	}
 	if got := h.bind("10.88.0.2", "e1", map[string]string{"groups": "web"}); got != "10.88.0.2-web" {

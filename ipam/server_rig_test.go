@@ -171,7 +171,7 @@ type serverHost struct{ *testHost }
 
 func (s *testServer) host(name string) serverHost {
 	h := newTestHost(s.t)
-	h.name, h.clock, h.more = name, time.Now(), func(c *Config) { c.State = s.dir }
+	h.name, h.clock, h.more = name, time.Now(), func(c *testConfig) { c.State = s.dir }
 	h.restart()
 	return serverHost{h}
 }

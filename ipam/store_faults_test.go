@@ -263,7 +263,7 @@ func failOnce(t *testing.T, mode string, at int) (string, bool) {
 				return ""
 			}, true
 		}
-		h.networks.Holders = func(netip.Prefix) []string { return []string{localID} }
+		h.networks.NetworksWith = func(netip.Prefix) []string { return []string{localID} }
 		h.now = func() time.Time { return time.Now().Add(time.Hour) }
 		if _, err := h.Execute(t.Context(), Order{Do: "release", Stranded: true}); err != nil && !strings.Contains(err.Error(), "no address") {
 			fatal("release what is stranded: %v", err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/testutil/drivertest"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/options"
 )
@@ -53,7 +54,7 @@ func TestOverlappingTaskGetsSecondAddressOfSlot(t *testing.T) {
 		return nil
 	}
 	other.startContainer(taskName(3), "", secondLeased)
-	other.networks.CheckFree = nil
+	other.networks.CheckFree = drivertest.NoNetworks().CheckFree
 	other.startContainer(taskName(4), "", firstLeased)
 	if l.server.released != 0 {
 		t.Errorf("%d leases were released", l.server.released)

@@ -156,7 +156,7 @@ func (i *IPAM) RestoreReservation(ctx context.Context, poolID, reservation strin
 // addressesOfStalePool returns the addresses that must be released before a pool ID: leased ones, so that their names
 // get saved leases, and those of one range in a pool that stays for other networks.
 func (i *IPAM) addressesOfStalePool(p *pool, id space.ID, auxiliary []netip.Addr) []netip.Addr {
-	anyAuxiliary := i.networksOf(p.Tenant()).Auxiliary(p.Prefix)
+	anyAuxiliary := i.driver.Auxiliary(p.Tenant(), p.Prefix)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	all := p.Used(p.Prefix.Addr().Is4(), false)

@@ -37,7 +37,7 @@ func TestStaleRangeLeavesOtherNetworkAlone(t *testing.T) {
 	h.ReleaseStalePool(t.Context(), swarm, []netip.Addr{auxiliary})
 	h.ReleaseStalePool(t.Context(), local, nil) // one range is too few for two networks
 	for a, want := range map[netip.Addr]bool{stays: true, slot: false, auxiliary: false} {
-		if got := h.Tenant("").HasAddress(subnet, a); got != want {
+		if got := h.HasAddress("", subnet, a); got != want {
 			t.Errorf("%s is assigned: %t, want %t", a, got, want)
 		}
 	}

@@ -1,60 +1,12 @@
 package ipam
 
 import (
-	"context"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/ipam/space"
 )
-
-// Networks has the driver's callbacks for the networks of one tenant. [Config] describes the fields.
-type Networks struct {
-	Holders, Parents          func(netip.Prefix) []string
-	CheckFree                 func(context.Context, netip.Prefix, netip.Addr) error
-	Used                      func(netip.Prefix) (func(netip.Addr) string, bool)
-	Auxiliary, Gateways, Lost func(netip.Prefix) map[netip.Addr]bool
-	Holds                     func(context.Context, netip.Prefix, netip.Addr) bool
-	Elsewhere                 func(netip.Prefix) func(netip.Addr) (string, bool)
-}
-
-// networks returns the callbacks for networks without a tenant. Auxiliary, Gateways and Elsewhere are never nil.
-func (c Config) networks() Networks {
-	n := Networks{
-		Holders: c.Holders, Parents: c.Parents, CheckFree: c.CheckFree, Used: c.Used,
-		Auxiliary: c.Auxiliary, Gateways: c.Gateways, Lost: c.Lost, Holds: c.Holds, Elsewhere: c.Elsewhere,
-	}
-	none := func(netip.Prefix) map[netip.Addr]bool { return nil }
-	if n.Auxiliary == nil {
-		n.Auxiliary = none
-	}
-	if n.Gateways == nil {
-		n.Gateways = none
-	}
-	if n.Elsewhere == nil {
-		n.Elsewhere = func(netip.Prefix) func(netip.Addr) (string, bool) { return nil }
-	}
-	return n
-}
-
-// networksOf returns the callbacks for the networks of a tenant, or with "", for those without one.
-func (i *IPAM) networksOf(tenant string) Networks {
-	if tenant != "" && i.tenants != nil {
-		return i.tenants(tenant)
-	}
-	return i.networks
-}
-
-// Tenant finds pools by their subnet, among those of one tenant.
-type Tenant struct {
-	ipam *IPAM
-	name string
-}
-
-// Tenant returns the pools of a tenant, or with "", those without one.
-func (i *IPAM) Tenant(name string) Tenant { return Tenant{i, name} }
 
 // suggestTenant adds the option tenant to the error about a subnet that is in use, if the option would help.
 func suggestTenant(k space.Pool, inUse error) error {

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/supervise"
-	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -32,7 +32,7 @@ type poolGrant struct {
 // takeTurn delays the response to RequestPool while another tenant's pool with the subnet waits for its network. Then
 // it starts the wait of pool k.
 func (i *IPAM) takeTurn(ctx context.Context, k space.Pool) {
-	_, restored := tenant.FromContext(ctx)
+	_, restored := allocation.TenantFrom(ctx)
 	ctx, cancel := withResponseMargin(ctx)
 	defer cancel()
 	end := time.Now().Add(turnWait)
@@ -48,7 +48,7 @@ func (i *IPAM) takeTurn(ctx context.Context, k space.Pool) {
 // tryTurn starts the wait of pool k for its network. Without force, it returns false if another tenant's pool waits.
 func (i *IPAM) tryTurn(k space.Pool, force bool) bool {
 	p := i.pool(k)
-	if p == nil || k.Global() || i.tenants == nil {
+	if p == nil || k.Global() {
 		return true
 	}
 	i.turn.Lock()
@@ -58,7 +58,7 @@ func (i *IPAM) tryTurn(k space.Pool, force bool) bool {
 			return false
 		}
 	}
-	before := i.networksOf(k.Tenant()).Holders(k.Prefix)
+	before := i.driver.NetworksWith(k.Tenant(), k.Prefix)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.grant = poolGrant{at: i.now(), before: before}
@@ -87,7 +87,7 @@ func (i *IPAM) awaitsNetwork(p *pool) bool {
 		return false
 	}
 	isNew := func(id string) bool { return !slices.Contains(grant.before, id) }
-	holders := i.networksOf(p.Tenant()).Holders(p.Prefix)
+	holders := i.driver.NetworksWith(p.Tenant(), p.Prefix)
 	return !slices.ContainsFunc(holders, isNew) || i.unmatched(p.Pool) < 0
 }
 

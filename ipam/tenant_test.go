@@ -23,6 +23,14 @@ func TestTenantsDivideOneSubnetSeparately(t *testing.T) {
 		beta: pool local 10.44.0.0/24 tenant=a/b -> error: ipam option tenant=a/b: not the name…`)
 }
 
+// tenantNetworks is a driver whose tenants have different networks.
+type tenantNetworks struct {
+	Driver
+	ids map[string][]string // by tenant
+}
+
+func (d tenantNetworks) NetworksWith(tenant string, _ netip.Prefix) []string { return d.ids[tenant] }
+
 func TestTenantOfNewNetworkSurvivesRestartAndIsNeverGuessed(t *testing.T) {
 	h := newTestHost(t)
 	subnet := netip.MustParsePrefix("10.0.0.0/24")
@@ -30,9 +38,7 @@ func TestTenantOfNewNetworkSurvivesRestartAndIsNeverGuessed(t *testing.T) {
 	h.do("pool local 10.0.0.0/24 tenant=blue")
 	h.restart()
 	networks := map[string][]string{}
-	h.tenants = func(name string) Networks {
-		return Networks{Holders: func(netip.Prefix) []string { return networks[name] }}
-	}
+	h.driver = tenantNetworks{h.driver, networks}
 	if name, err := h.TenantOfNewNetwork(t.Context(), space.Local, subnet); err == nil {
 		t.Errorf("two pools wait, and the tenant is %q", name)
 	}

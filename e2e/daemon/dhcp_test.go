@@ -40,7 +40,7 @@ func newLAN(tb testing.TB) *lan {
 	})
 	// The kernel reports a carrier a moment after both ends are up.
 	waittest.Until(tb, "lan0 has a carrier", func() (up bool) {
-		l.host.Do(func() { _, up = new(dhcp.Client).Carrier("lan0") })
+		l.host.Do(func() { _, up = new(dhcp.Client).Carrier(tb.Context(), "lan0") })
 		return up
 	})
 	// With leases of an hour, no renewal or expiry can end a test's wait for the server's leases.

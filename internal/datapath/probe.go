@@ -47,13 +47,3 @@ type Announcement struct {
 	// Obsolete, if set, reports whether the container has stopped while the announcement waited for its turn.
 	Obsolete func() bool
 }
-
-// ProbeResult and ScanTargets are the types of a deprecated field of the driver's configuration.
-type (
-	ProbeResult struct {
-		Taken  bool
-		Holder MAC
-		Age    time.Duration
-	}
-	ScanTargets func(again bool) []netip.Addr
-)

@@ -11,14 +11,13 @@ import (
 // Carrier returns how often the carrier of a link of this host came or went since the link was
 // created (IFLA_CARRIER_CHANGES), and whether the link is up and has a carrier. If the link cannot
 // be read, it is not up.
-func (c *Client) Carrier(link string) (changes uint32, up bool) {
+func (c *Client) Carrier(ctx context.Context, link string) (changes uint32, up bool) {
 	conn, err := netlink.Dial(unix.NETLINK_ROUTE, nil)
 	if err != nil {
 		return 0, false
 	}
 	defer func() { _ = conn.Close() }()
 	ae := netlink.NewAttributeEncoder()
-	ctx := context.Background() //nolint:forbidigo // a released interface of ipam/leases fixes the signature
 	ae.String(unix.IFLA_IFNAME, c.locate(ctx, link, netip.Addr{}))
 	attrs, err := ae.Encode()
 	if err != nil {

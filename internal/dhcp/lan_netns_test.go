@@ -98,7 +98,7 @@ func awaitCarrier(tb testing.TB, link string) {
 func awaitNoCarrier(tb testing.TB, link string) {
 	tb.Helper()
 	waittest.Until(tb, link+" loses its carrier", func() bool {
-		_, up := new(Client).Carrier(link)
+		_, up := new(Client).Carrier(tb.Context(), link)
 		return !up
 	})
 }

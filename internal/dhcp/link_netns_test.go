@@ -102,7 +102,7 @@ func TestCarrierCountsLinkFlaps(t *testing.T) {
 		// The kernel reports a carrier change with a delay, from a work queue.
 		waittest.Until(t, fmt.Sprintf("lan0 has a carrier: %t", want), func() bool {
 			var up bool
-			changes, up = new(Client).Carrier("lan0")
+			changes, up = new(Client).Carrier(t.Context(), "lan0")
 			return up == want
 		})
 		return changes
@@ -115,7 +115,7 @@ func TestCarrierCountsLinkFlaps(t *testing.T) {
 		t.Errorf("%d changes of the carrier; before %d", n, first)
 	}
 	host.Do(func() {
-		if n, up := new(Client).Carrier("none0"); n != 0 || up {
+		if n, up := new(Client).Carrier(t.Context(), "none0"); n != 0 || up {
 			t.Errorf("a link that is not there: %d, %t", n, up)
 		}
 	})

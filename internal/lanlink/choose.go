@@ -34,19 +34,6 @@ type Host struct {
 	Defaults []string
 }
 
-// FromAddresses describes a host of which only the addresses and the link of one default route, or "", are known. All
-// its links count as connected network cards.
-func FromAddresses(addresses map[string][]netip.Prefix, uplink string) Host {
-	h := Host{Defaults: []string{uplink}}
-	for name, list := range addresses {
-		h.Links = append(h.Links, Link{Name: name, Ethernet: true, Carrier: true, Addrs: list})
-	}
-	if _, listed := addresses[uplink]; !listed && uplink != "" {
-		h.Links = append(h.Links, Link{Name: uplink, Ethernet: true, Carrier: true})
-	}
-	return h
-}
-
 // Choose returns the interface with an address in one of the subnets. Without subnets, it returns that of the best
 // default route outside a VPN.
 func (h Host) Choose(subnets ...netip.Prefix) (string, error) {

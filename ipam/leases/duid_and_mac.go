@@ -36,7 +36,8 @@ type releaser interface {
 	Release(ctx context.Context, link string, s dhcp.Identity, l dhcp.Lease) error
 	Decline(ctx context.Context, link string, s dhcp.Identity, l dhcp.Lease) error
 	TurnDown(ctx context.Context, link string, s dhcp.Identity, offer dhcp.Lease) error
-	Carrier(link string) (changes uint32, up bool)
+	AwaitRelease(ctx context.Context) error
+	Carrier(ctx context.Context, link string) (changes uint32, up bool)
 }
 
 // Disk stores the leases.
@@ -49,7 +50,7 @@ type Disk interface {
 
 // Manager is this host's identity to the DHCP servers of its LANs, and its knowledge of them.
 type Manager struct {
-	Servers                       // the DHCP client; nil if DHCP is not available
+	Servers                       // the DHCP client
 	Asleep   func() time.Duration // a function that returns how long the machine has been suspended since it booted
 	Rebooted bool                 // the leases on disk are from before this boot
 	due      chan struct{}        // a signal (capacity 1) that the time of the next renewal may have changed
@@ -122,10 +123,8 @@ func (m *Manager) Identify(ctx context.Context) error {
 }
 
 func (m *Manager) createDUID(ctx context.Context) error {
-	if m.DeriveDUID != nil {
-		if id := m.DeriveDUID(); id != nil {
-			m.setDUID(id, nil)
-		}
+	if id := m.DeriveDUID(); id != nil {
+		m.setDUID(id, nil)
 	}
 	err := m.write(ctx, duidKey, m.DUID())
 	m.hasDUID = err == nil

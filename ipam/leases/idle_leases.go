@@ -97,8 +97,8 @@ func (m *Manager) ReleaseIdle(ctx context.Context, link string, r Record) {
 // AwaitRelease waits until a server can give an address that was just released to another client. Some servers would
 // offer that client another address, and then insist on it.
 func (m *Manager) AwaitRelease(ctx context.Context, a netip.Addr) {
-	if servers, waits := m.Servers.(interface{ AwaitRelease(context.Context) error }); waits && a.Is4() {
-		_ = servers.AwaitRelease(ctx) // if ctx has ended, the next request says so
+	if a.Is4() {
+		_ = m.Servers.AwaitRelease(ctx) // if ctx has ended, the next request says so
 	}
 }
 

@@ -44,7 +44,7 @@ const resumeCheckInterval = 10 * time.Second
 func (m *Manager) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
-	m.CheckResume()
+	m.CheckResume(ctx)
 	for {
 		m.FollowDate(ctx)
 		wait := resumeCheckInterval
@@ -56,7 +56,7 @@ func (m *Manager) Run(ctx context.Context) error {
 			return nil
 		case <-m.due:
 		case <-clock.After(wait):
-			m.CheckResume()
+			m.CheckResume(ctx)
 			m.ExtendDue(ctx, &running)
 		}
 	}

@@ -1,16 +1,19 @@
 package leases
 
-import "time"
+import (
+	"context"
+	"time"
+)
 
 // CheckResume ages leases by the time for which the machine was suspended. It renews the leases of a link that lost and
 // regained its carrier: the link may be in another LAN now, or the server may have restarted with the switch. Only one
 // call may run at a time.
-func (m *Manager) CheckResume() {
+func (m *Manager) CheckResume(ctx context.Context) {
 	m.CountSuspend()
 	before := m.carrierChanges
 	m.carrierChanges = make(map[string]uint32, len(before))
 	for _, t := range m.tables() {
-		n, up := m.Carrier(t.link)
+		n, up := m.Carrier(ctx, t.link)
 		if !up { // keep the old carrier count, so that the change is noticed once the link is up
 			n = before[t.link]
 		}

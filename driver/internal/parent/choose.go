@@ -36,29 +36,9 @@ func Choose(ctx context.Context, h host, name string, rec record.Network, routed
 			subnets = append(subnets, s.Pool)
 		}
 	}
-	link, err = lanInterface(ctx, h, subnets)
+	link, err = h.LANInterface(ctx, subnets...)
 	if rec.ID == "" && errors.Is(err, lanlink.ErrNoRoute) { // the ID is empty during GwAllocCheck, which does not name the subnets
 		return "", nil
 	}
 	return link, lanlink.Advise(err, "parent")
-}
-
-// lanHost is a host that can tell network cards from VPNs.
-type lanHost interface {
-	LANInterface(ctx context.Context, subnets ...netip.Prefix) (string, error)
-}
-
-func lanInterface(ctx context.Context, h host, subnets []netip.Prefix) (string, error) {
-	if h, ok := h.(lanHost); ok {
-		return h.LANInterface(ctx, subnets...)
-	}
-	uplink, _, err := h.DefaultRoute(ctx)
-	if err != nil {
-		return "", err
-	}
-	addresses, err := h.Addressed(ctx)
-	if err != nil {
-		return "", err
-	}
-	return lanlink.FromAddresses(addresses, uplink).Choose(subnets...)
 }

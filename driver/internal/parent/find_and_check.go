@@ -24,7 +24,7 @@ import (
 type host interface {
 	Link(ctx context.Context, name string) (datapath.LinkFacts, bool, error)
 	Addressed(ctx context.Context, in ...netip.Prefix) (map[string][]netip.Prefix, error)
-	DefaultRoute(ctx context.Context) (link string, mtu int, err error)
+	LANInterface(ctx context.Context, subnets ...netip.Prefix) (string, error)
 }
 
 // Find fills in the network's parent links and the settings that depend on them. Existing links

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/probehint"
 )
 
 const (
@@ -50,7 +50,7 @@ type KnownAddresses struct {
 }
 
 // Known reports whether a short probe is enough for a request.
-func (t *KnownAddresses) Known(k Key, request probehint.Hint, carrierChanges int, now time.Time) bool {
+func (t *KnownAddresses) Known(k Key, request allocation.ProbeHint, carrierChanges int, now time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.failedOnOtherLinkLocked(k) {

@@ -49,15 +49,7 @@ func (l *Ledger) awaitsHosts(start time.Time) bool {
 	if l.needsNoConfirmation(l.state()) && time.Since(start) >= l.in.Hello {
 		return false
 	}
-	return time.Since(l.in.started) < l.in.Hello || time.Since(l.reachableSince()) < l.in.Hello
-}
-
-// reachableSince returns since when other hosts can connect to this one. On a slow host, that is long after its start.
-func (l *Ledger) reachableSince() time.Time {
-	if p, ok := l.in.Peers.(interface{ ReachableSince() time.Time }); ok {
-		return p.ReachableSince()
-	}
-	return l.in.started
+	return time.Since(l.in.started) < l.in.Hello || time.Since(l.in.Peers.ReachableSince()) < l.in.Hello
 }
 
 // needsNoConfirmation reports whether this host may use its record while no other host responds.

@@ -24,6 +24,8 @@ type Peers interface {
 	// Stranger returns why a missing host is running but is not a cluster member, and what to do. It returns "" for any
 	// other host.
 	Stranger(missing string) string
+	// ReachableSince returns since when other hosts can connect to this one. On a slow host, that is long after its start.
+	ReachableSince() time.Time
 	// Ask sends a request to a host and returns its response.
 	Ask(ctx context.Context, host string, request []byte) (response []byte, err error)
 }
@@ -36,6 +38,8 @@ func (noPeers) Hosts() (map[string]string, []string, error) {
 }
 
 func (noPeers) Stranger(string) string { return "" }
+
+func (noPeers) ReachableSince() time.Time { return time.Time{} }
 
 func (noPeers) Ask(context.Context, string, []byte) ([]byte, error) {
 	return nil, errors.New("there are no other hosts")
@@ -81,9 +85,6 @@ type Manager struct {
 func New(c Config) *Manager {
 	if c.Peers == nil {
 		c.Peers = noPeers{}
-	}
-	if c.OwnershipChanged == nil {
-		c.OwnershipChanged = func() {}
 	}
 	return &Manager{Config: c, Hello: helloTime, ledgers: map[space.Pool]*Ledger{}, limiters: map[string]*limiter{}, spread: make(chan struct{}, 1)}
 }

@@ -110,7 +110,7 @@ func (p *Pool) bindLocked(ctx context.Context, a netip.Addr) error {
 func (p *Pool) label(ctx context.Context) (err error) {
 	r := p.snapshot()
 	for a, g := range r.Grants {
-		if g.Use.Endpoint != "" && (g.Bound || g.Refused != "") && p.client.Label != nil {
+		if g.Use.Endpoint != "" && (g.Bound || g.Refused != "") {
 			err = cmp.Or(err, p.client.Label(ctx, r.Subnet, a, g.Use.Endpoint, g.Labels))
 		}
 	}

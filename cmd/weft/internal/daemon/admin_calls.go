@@ -110,7 +110,7 @@ func (p *components) network(ctx context.Context, what string) (any, error) {
 		return nil, err
 	}
 	for _, s := range subnets {
-		stays, err := p.ipam.Tenant(tenant).ForgetPool(ctx, s, p.driver.Tenant(tenant).LinksWith(s))
+		stays, err := p.ipam.ForgetPool(ctx, tenant, s, p.driver.LinksWith(tenant, s))
 		switch {
 		case err != nil: // The network is already gone, so the user cannot repeat the command.
 			done += fmt.Sprintf("; its subnet %s could not be freed yet and is tried again: %v", s, err)

@@ -122,6 +122,7 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 	if p.ipam, err = ipam.New(p.ipamConfig(s, name, rebooted, log)); err != nil {
 		return p, err
 	}
+	p.driver.SetIPAM(p.ipam)
 	if err := p.recoverNetworks(ctx, s, rebooted, log); err != nil {
 		return p, err
 	}

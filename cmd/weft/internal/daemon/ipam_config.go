@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/ipam/options"
 )
 
-// ipamConfig connects the IPAM to the other components. It takes method values of p.driver, so that must be set.
+// ipamConfig connects the IPAM to the other components. p.driver must be set.
 func (p *components) ipamConfig(s Settings, hostName string, rebooted bool, log *logrus.Logger) ipam.Config {
 	pools, _ := s.poolRanges() // Settings.warnings reports an invalid POOLS.
 	if s.scope == scopeGlobal {
@@ -20,15 +20,10 @@ func (p *components) ipamConfig(s Settings, hostName string, rebooted bool, log 
 	}
 	history, _ := s.historyTime() // Settings.warnings reports an invalid HISTORY.
 	c := ipam.Config{
-		State: s.state, Label: p.driver.SetLabels, OwnershipChanged: p.driver.OwnershipChanged, OnlyOverlays: p.driver.OnlyOverlays,
-		LeaderAssigns: s.scope == scopeGlobal, Parents: p.driver.LinksWith,
+		Driver: p.driver, State: s.state, LeaderAssigns: s.scope == scopeGlobal, Rebooted: rebooted,
 		Store: p.weft, HostID: p.hostID, HostName: hostName, Host: p.kernel.InUse,
-		Holders: p.driver.Subnets, CheckFree: p.driver.CheckFree,
-		Used: p.driver.Used, Holds: p.driver.Holds, Lost: p.driver.Lost, Elsewhere: p.driver.Elsewhere,
-		DHCP:      &dhcp.Client{Locate: p.driver.LinkToLAN, MayAwaitLink: p.driver.MayAwaitLink, MayUseClientMAC: p.driver.MaySendAsContainer},
-		LinkToLAN: p.driver.LinkToLAN, Pools: pools, PreferRareSubnets: p.rareSubnets.Load, Log: log, History: history,
-		Auxiliary: p.driver.Auxiliary, Gateways: p.driver.Gateways, Rebooted: rebooted, Tenants: p.networksOf, PoolUsers: p.driver.PoolUsers,
-		AcceptsPlaceholder: p.driver.AcceptsPlaceholder,
+		DHCP:  &dhcp.Client{Locate: p.driver.LinkToLAN, MayAwaitLink: p.driver.MayAwaitLink, MayUseClientMAC: p.driver.MaySendAsContainer},
+		Pools: pools, PreferRareSubnets: p.rareSubnets.Load, Log: log, History: history,
 		Addressed: func(ctx context.Context, link string) ([]netip.Prefix, error) {
 			f, _, err := p.kernel.Link(ctx, link)
 			return f.Addrs, err

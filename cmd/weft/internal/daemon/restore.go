@@ -42,10 +42,7 @@ func (d *daemon) newRestorer() *restore.Restorer {
 		if err != nil {
 			return nil, err
 		}
-		return restoreDriver{
-			Driver: p.driver, IPAM: p.ipam,
-			pools: p.ipam.Tenant(tenant), networks: p.driver.Tenant(tenant), endpointsLost: p.endpointsLost,
-		}, nil
+		return restoreDriver{Driver: p.driver, IPAM: p.ipam, tenant: tenant, endpointsLost: p.endpointsLost}, nil
 	}}
 }
 
@@ -53,27 +50,26 @@ func (d *daemon) newRestorer() *restore.Restorer {
 type restoreDriver struct {
 	*driver.Driver
 	*ipam.IPAM
-	pools         ipam.Tenant
-	networks      driver.Tenant
+	tenant        string
 	endpointsLost bool
 }
 
 // HasPool implements restore.Driver.
 func (r restoreDriver) HasPool(subnet netip.Prefix) bool {
-	_, _, ours := r.pools.Chosen(subnet, netip.Addr{})
+	_, _, ours := r.Chosen(r.tenant, subnet, netip.Addr{})
 	return ours
 }
 
 // HasAddress implements restore.Driver.
 func (r restoreDriver) HasAddress(subnet netip.Prefix, a netip.Addr) bool {
-	return r.pools.HasAddress(subnet, a)
+	return r.IPAM.HasAddress(r.tenant, subnet, a)
 }
 
 // LostItsEndpoint implements restore.Driver.
 func (r restoreDriver) LostItsEndpoint(poolID string, a netip.Prefix) bool {
-	usedBy, _ := r.networks.Used(a.Masked()) // The second result is false whenever endpoints are lost.
+	usedBy, _ := r.Used(r.tenant, a.Masked()) // The second result is false whenever endpoints are lost.
 	return r.endpointsLost && usedBy(a.Addr()) == "" && r.AssignedHere(poolID, a.Addr())
 }
 
 // Expect implements restore.Driver.
-func (r restoreDriver) Expect(subnet netip.Prefix) { r.pools.Expect(subnet) }
+func (r restoreDriver) Expect(subnet netip.Prefix) { r.IPAM.Expect(r.tenant, subnet) }

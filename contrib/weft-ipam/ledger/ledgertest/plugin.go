@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/contrib/weft-ipam/server"
 	"github.com/weftnet/weft/internal/ipamapi"
 	"github.com/weftnet/weft/internal/store"
+	"github.com/weftnet/weft/internal/testutil/drivertest"
 	"github.com/weftnet/weft/ipam"
 )
 
@@ -44,10 +45,8 @@ func (x suite) plugin() {
 	defer func() { _ = disk.Close() }()
 	i, err := ipam.New(ipam.Config{
 		Store: disk, State: dir, HostID: "a", HostName: "alpha", Log: log,
-		Host:      func(context.Context) ([]netip.Prefix, error) { return nil, nil },
-		Holders:   func(netip.Prefix) []string { return nil },
-		Elsewhere: func(netip.Prefix) func(netip.Addr) (string, bool) { return nil },
-		Used:      func(netip.Prefix) (func(netip.Addr) string, bool) { return nil, false },
+		Host:   func(context.Context) ([]netip.Prefix, error) { return nil, nil },
+		Driver: drivertest.New(drivertest.NoNetworks()),
 	})
 	must(i, err)
 	must(nil, i.Load(ctx))

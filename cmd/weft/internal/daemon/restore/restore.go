@@ -14,10 +14,10 @@ import (
 	"github.com/docker/go-plugins-helpers/ipam"
 	"github.com/docker/go-plugins-helpers/network"
 
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/plugin"
-	"github.com/weftnet/weft/internal/tenant"
 )
 
 // Network is a network as the engine has it, with its running containers.
@@ -209,7 +209,7 @@ func (r *Restorer) restoreRecords(ctx context.Context, d Driver, n Network) (res
 
 // create makes the calls of an engine that creates the network, and returns the IDs of its pools.
 func (r *Restorer) create(ctx context.Context, d Driver, n Network) (pools []string, err error) {
-	ctx = tenant.NewContext(ctx, n.tenant())
+	ctx = allocation.WithTenant(ctx, n.tenant())
 	if len(n.Containers) > 0 {
 		ctx = plugin.WithRunningContainers(ctx)
 	}

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/remedy"
-	"github.com/weftnet/weft/internal/tenant"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/poolstatus"
 	"github.com/weftnet/weft/ipam/space"
@@ -86,7 +86,7 @@ func addressesOf(c engine.Container, networks []status.Network, find func(engine
 				continue
 			}
 			order := ipam.Order{
-				Address: a, Pool: n.Subnets[at].Pool, LAN: tenant.Scope(n.Tenant(), lan),
+				Address: a, Pool: n.Subnets[at].Pool, LAN: allocation.Scope(n.Tenant(), lan),
 				Name: c.Name, MAC: e.MAC, Manual: e.IPAMConfig.Has(a),
 			}
 			list = append(list, address{Network: n.Name, Service: c.Service, Order: order})
@@ -98,7 +98,7 @@ func addressesOf(c engine.Container, networks []status.Network, find func(engine
 // pinOf returns the plugin's pin of an address.
 func (p *Plan) pinOf(a address) (poolstatus.Pin, bool) {
 	for _, pin := range p.options.Pins {
-		if pin.Address == a.Order.Address && space.TenantOf(pin.Space) == tenant.OfScope(a.Order.LAN) {
+		if pin.Address == a.Order.Address && space.TenantOf(pin.Space) == allocation.TenantOfScope(a.Order.LAN) {
 			return pin, true
 		}
 	}

@@ -1,4 +1,4 @@
-package probehint
+package allocation
 
 // InUseError tells the IPAM which device has replied to a probe.
 type InUseError struct {

@@ -1,8 +1,4 @@
-// Package lease decides which settings of a DHCP server a container gets with its address.
-//
-// It owns the rules by which the server's MTU and routes are applied, or left out with a reason. It never queries a
-// server, and does no I/O.
-package lease
+package request
 
 import (
 	"fmt"
@@ -11,15 +7,8 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/allocation"
 )
-
-// Settings are what a DHCP server sent with an address. They are untrusted: any device on the LAN may act as the
-// server.
-type Settings struct {
-	MTU    int            // the MTU in bytes, or 0 if the server sent none
-	Routes []record.Route // a zero NextHop means that the destination is on-link
-	More   int            // the number of routes that were already dropped from Routes
-}
 
 // maxRoutes limits the routes that a container gets from a DHCP server.
 const maxRoutes = 32
@@ -49,12 +38,12 @@ func ApplyServerMTU(n record.Network, e *record.Endpoint, mtu int, onParent bool
 	return ""
 }
 
-// ApplyRoutes applies the server's routes that cause no conflict. The engine does not connect a
+// ApplyServerRoutes applies the server's routes that cause no conflict. The engine does not connect a
 // container to a network whose subnet contains the destination of one of its routes, and the kernel
 // rejects a duplicate destination.
 //
 // Upstream: Docker 29.6.0: daemon/libnetwork/osl/interface_linux.go, checkRouteConflict.
-func ApplyRoutes(n record.Network, e *record.Endpoint, a netip.Addr, l Settings, others map[netip.Prefix]string) (left []string) {
+func ApplyServerRoutes(n record.Network, e *record.Endpoint, a netip.Addr, l allocation.DHCPSettings, others map[netip.Prefix]string) (left []string) {
 	taken := map[netip.Prefix]bool{}
 	for _, r := range slices.Concat(n.Options.Routes, e.Routes) {
 		taken[r.Destination] = true
@@ -73,7 +62,7 @@ func ApplyRoutes(n record.Network, e *record.Endpoint, a netip.Addr, l Settings,
 		case r.NextHop.IsValid() && r.NextHop != own.LinkLocalRouter() && (!own.Pool.Contains(r.NextHop) || r.NextHop == a):
 			why = "has a router outside " + own.Pool.String()
 		case len(e.Routes) >= maxRoutes:
-			l.More++
+			l.MoreRoutes++
 			continue
 		default:
 			for _, p := range slices.SortedFunc(maps.Keys(others), netip.Prefix.Compare) {
@@ -85,7 +74,7 @@ func ApplyRoutes(n record.Network, e *record.Endpoint, a netip.Addr, l Settings,
 		}
 		if why == "" {
 			taken[to] = true
-			e.Routes = append(e.Routes, r)
+			e.Routes = append(e.Routes, record.Route(r))
 		} else if len(left) < maxLeftOut {
 			left = append(left, fmt.Sprintf("route %s %s", to, why))
 		} else {
@@ -95,8 +84,8 @@ func ApplyRoutes(n record.Network, e *record.Endpoint, a netip.Addr, l Settings,
 	if unlisted > 0 {
 		left = append(left, fmt.Sprintf("%d more routes for the same or other reasons", unlisted))
 	}
-	if l.More > 0 {
-		left = append(left, fmt.Sprintf("%d more routes above the limit of %d", l.More, maxRoutes))
+	if l.MoreRoutes > 0 {
+		left = append(left, fmt.Sprintf("%d more routes above the limit of %d", l.MoreRoutes, maxRoutes))
 	}
 	return left
 }

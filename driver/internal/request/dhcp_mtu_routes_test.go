@@ -1,4 +1,4 @@
-package lease
+package request
 
 import (
 	"fmt"
@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/allocation"
 )
 
-func route(to, via string) record.Route {
-	r := record.Route{Destination: netip.MustParsePrefix(to)}
+func route(to, via string) allocation.Route {
+	r := allocation.Route{Destination: netip.MustParsePrefix(to)}
 	if via != "" {
 		r.NextHop = netip.MustParseAddr(via)
 	}
@@ -21,7 +22,7 @@ func route(to, via string) record.Route {
 // networks, prevent them from starting, or inflate records.
 func TestHarmfulDHCPRoutesAndMTUsAreNotApplied(t *testing.T) {
 	n := record.Network{Mode: "macvlan", MTU: 1500, Subnets: []record.Subnet{{Pool: netip.MustParsePrefix("10.1.0.0/24")}},
-		Options: record.Options{Routes: []record.Route{route("10.90.0.0/16", "10.1.0.9")}}}
+		Options: record.Options{Routes: []record.Route{record.Route(route("10.90.0.0/16", "10.1.0.9"))}}}
 	others := map[netip.Prefix]string{
 		netip.MustParsePrefix("10.5.0.0/24"): "that of network 2a2b3c4d5e6f",
 		netip.MustParsePrefix("10.8.0.0/16"): "that of wg0 on the host",
@@ -48,7 +49,7 @@ func TestHarmfulDHCPRoutesAndMTUsAreNotApplied(t *testing.T) {
 		{"fd00:9::/64", "", "covers addresses that no router leads to"},
 	} {
 		var e record.Endpoint
-		left := strings.Join(ApplyRoutes(n, &e, a, Settings{Routes: []record.Route{route(c.to, c.via)}}, others), "; ")
+		left := strings.Join(ApplyServerRoutes(n, &e, a, allocation.DHCPSettings{Routes: []allocation.Route{route(c.to, c.via)}}, others), "; ")
 		want := fmt.Sprintf("route %s %s", c.to, c.left)
 		if c.left == "" || c.left == "-" {
 			want = ""
@@ -58,14 +59,14 @@ func TestHarmfulDHCPRoutesAndMTUsAreNotApplied(t *testing.T) {
 		}
 	}
 	// The server sends thousands of routes, some of them duplicates.
-	var many Settings
-	many.More = 100
+	var many allocation.DHCPSettings
+	many.MoreRoutes = 100
 	for i := range 5000 {
 		many.Routes = append(many.Routes, route(fmt.Sprintf("100.%d.%d.0/24", 64+i/250, i%250), "10.1.0.254"), route("100.64.0.0/24", "10.1.0.254"),
 			route("10.5.0.0/24", "10.1.0.254"))
 	}
 	var e record.Endpoint
-	left := ApplyRoutes(n, &e, a, many, others)
+	left := ApplyServerRoutes(n, &e, a, many, others)
 	if len(e.Routes) != maxRoutes || len(left) > maxLeftOut+2 || len(strings.Join(left, "; ")) > 1000 {
 		t.Errorf("%d routes taken, left out %q", len(e.Routes), left)
 	}
@@ -74,12 +75,12 @@ func TestHarmfulDHCPRoutesAndMTUsAreNotApplied(t *testing.T) {
 		t.Errorf("of the rest it says %q", got)
 	}
 	// The server sends a few conflicting routes, fewer than the limit on routes.
-	var few Settings
+	var few allocation.DHCPSettings
 	for i := range 6 {
 		few.Routes = append(few.Routes, route(fmt.Sprintf("10.5.0.%d/32", i), "10.1.0.254"))
 	}
 	e = record.Endpoint{}
-	if left := ApplyRoutes(n, &e, a, few, others); len(left) != maxLeftOut+1 || left[maxLeftOut] != "2 more routes for the same or other reasons" {
+	if left := ApplyServerRoutes(n, &e, a, few, others); len(left) != maxLeftOut+1 || left[maxLeftOut] != "2 more routes for the same or other reasons" {
 		t.Errorf("left out %q", left)
 	}
 	for mtu, want := range map[int]int{0: 0, 68: 0, 575: 0, 576: 576, 1499: 1499, 1500: 0, 65535: 0} {
@@ -96,10 +97,10 @@ func TestOnlyValidIPv6RoutesFromServerAreApplied(t *testing.T) {
 	n := record.Network{Subnets: []record.Subnet{{Pool: netip.MustParsePrefix("fd00:1::/64")}}}
 	var e record.Endpoint
 	good := route("fd00:7::/48", "fd00:1::1")
-	left := ApplyRoutes(n, &e, netip.MustParseAddr("fd00:1::2"), Settings{Routes: []record.Route{
+	left := ApplyServerRoutes(n, &e, netip.MustParseAddr("fd00:1::2"), allocation.DHCPSettings{Routes: []allocation.Route{
 		good, route("::/0", "fd00:1::1"), route("fe80::/64", "fd00:1::1"), route("10.7.0.0/16", "fd00:1::1"), route("fd00:8::/48", "fd00:2::1"),
 	}}, nil)
-	if len(e.Routes) != 1 || e.Routes[0] != good || len(left) != 4 {
+	if len(e.Routes) != 1 || e.Routes[0] != record.Route(good) || len(left) != 4 {
 		t.Errorf("applied %v, left out %q", e.Routes, left)
 	}
 }

@@ -1,4 +1,4 @@
-package probehint
+package allocation
 
 import "net/netip"
 

@@ -1,10 +1,9 @@
-// Package probehint carries what the IPAM knows about an address request to the driver, which probes the address.
-package probehint
+package allocation
 
 import "context"
 
-// Hint describes an address request.
-type Hint struct {
+// ProbeHint tells the driver, which probes an address, what the IPAM knows about its request.
+type ProbeHint struct {
 	PoolID   string
 	DHCPLink string // the link on which the address was leased, or ""
 	// Container is the container's name. It is "" if the engine has sent none, and for a swarm's task.
@@ -17,13 +16,15 @@ type Hint struct {
 	OwnDriver bool
 }
 
-type key struct{}
+type probeHintKey struct{}
 
-// NewContext returns a context that carries a hint.
-func NewContext(ctx context.Context, h Hint) context.Context { return context.WithValue(ctx, key{}, h) }
+// WithProbeHint returns a context that carries a hint.
+func WithProbeHint(ctx context.Context, h ProbeHint) context.Context {
+	return context.WithValue(ctx, probeHintKey{}, h)
+}
 
-// FromContext returns the hint of a context, or the zero Hint.
-func FromContext(ctx context.Context) Hint {
-	h, _ := ctx.Value(key{}).(Hint)
+// ProbeHintFrom returns the hint of a context, or the zero ProbeHint.
+func ProbeHintFrom(ctx context.Context) ProbeHint {
+	h, _ := ctx.Value(probeHintKey{}).(ProbeHint)
 	return h
 }
