@@ -195,3 +195,6 @@ func (m *Manager) Client(space, key string, mac [6]byte) dhcp.Identity {
 	}
 	return s
 }
+
+// IdentityKeys returns the keys of this host's present and replaced DUIDs.
+func IdentityKeys() []string { return []string{duidKey, replacedKey} }

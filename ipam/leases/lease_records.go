@@ -264,3 +264,6 @@ func (t *Table) writeLocked(ctx context.Context, l *Lease) error {
 func (t *Table) Delete(ctx context.Context, a netip.Addr) error {
 	return t.manager.disk.Delete(ctx, t.key+a.String())
 }
+
+// KeyPrefixes returns the prefixes of the keys of leases and grants.
+func KeyPrefixes() []string { return []string{keys, grantKeys} }

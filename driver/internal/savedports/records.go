@@ -177,3 +177,8 @@ func writeOrder(records map[string]string) (keys []string) {
 	}
 	return keys
 }
+
+// KeyPrefixes returns the prefixes of this package's keys in the host's store.
+func KeyPrefixes() []string {
+	return []string{record.SavedPortsPrefix, record.RemovedNetworkPortsPrefix, GrantsPrefix, fixedPrefix, namePrefix}
+}

@@ -295,3 +295,6 @@ func (t *Table) writeLocked(ctx context.Context, names, gone []string) error {
 	}
 	return err
 }
+
+// KeyPrefixes returns the prefixes of this package's keys in the host's store.
+func KeyPrefixes() []string { return []string{prefix} }

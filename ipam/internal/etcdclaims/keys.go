@@ -57,3 +57,6 @@ func ParseKey(key string) (k space.Pool, a netip.Addr, ok bool) {
 
 // unprintable reports whether r is anything but printable ASCII.
 func unprintable(r rune) bool { return r < ' ' || '~' < r }
+
+// KeyPrefixes returns the prefixes of this package's keys in the host's store.
+func KeyPrefixes() []string { return []string{owedKeys} }

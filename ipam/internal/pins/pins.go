@@ -173,3 +173,6 @@ func (t *Table) List() (list []Pin) {
 	})
 	return list
 }
+
+// KeyPrefixes returns the prefixes of this package's keys in the host's store.
+func KeyPrefixes() []string { return []string{prefix} }

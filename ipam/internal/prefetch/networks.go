@@ -283,3 +283,6 @@ func (p *Pool) forget(ctx context.Context) error {
 	p.client.pools = slices.DeleteFunc(p.client.pools, func(o *Pool) bool { return o == p })
 	return nil
 }
+
+// KeyPrefixes returns the prefixes of this package's keys in the host's store.
+func KeyPrefixes() []string { return []string{keys, staticKeys} }

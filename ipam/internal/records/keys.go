@@ -43,3 +43,9 @@ func parseAddressKey(key string) (k space.Pool, a netip.Addr, err error) {
 	}
 	return k, a, nil
 }
+
+// KeyPrefixes returns the prefixes of the keys of pools, addresses and names.
+func KeyPrefixes() []string { return []string{poolKeys, addressKeys, nameKeys} }
+
+// IdentityKeys returns the key of this host's ULA prefix.
+func IdentityKeys() []string { return []string{ulaKey} }

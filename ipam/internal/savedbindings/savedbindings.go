@@ -277,3 +277,6 @@ func (t *Table) List(now time.Time) []Entry {
 	})
 	return list
 }
+
+// KeyPrefixes returns the prefixes of this package's keys in the host's store.
+func KeyPrefixes() []string { return []string{prefix, tenantPrefix} }

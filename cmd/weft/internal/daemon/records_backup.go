@@ -16,12 +16,15 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/swarm"
+	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/space"
+	"github.com/weftnet/weft/overlay"
 )
 
 // docker plugin rm deletes the plugin's records, also under running containers. So while the plugin is stopped,
@@ -30,24 +33,20 @@ import (
 //
 // Upstream: Docker 29.6.0: daemon/pkg/plugin/backend_linux.go, Remove.
 
-// These key prefixes select the records of the backup. It omits keys, passwords, history, and the blocks of an address
-// space, which other hosts may have taken over meanwhile. The first prefixes are this host's identity. The per-boot
-// records include other hosts' advertisements: without them, those hosts would be unreachable until they advertise
-// again.
-var (
-	backupPrefixes = []string{instanceKey, machineKey, hostIDKey, duidKey, formerDUIDsKey, "ipam/replaced-duids", "ipam/ula", "swarm/self", rareSubnetsKey,
-		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.SavedPortsPrefix, record.RemovedNetworkPortsPrefix, "port-grants/", "fixed-subnets/",
-		"pooluser/", "owndns/", "router/", "last-groups/", "network-name/", "saved-policy/", "egress-switch/", "vpn",
-		poolPrefix, "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
-		"ipam/dhcp-static/", "ipam/dhcp-mac/", "ipam/dhcp-displaced/", "ipam/dhcp-granted/",
-		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back"}
-	backupBootPrefixes = []string{record.EndpointPrefix, "gateway/", "parts/", "services/"}
-)
+// backupKeys returns the key prefixes of the backup's records: the daemon's own, and those that the components list.
+func backupKeys() store.BackupKeys {
+	all := store.BackupKeys{Identity: []string{instanceKey, machineKey, hostIDKey, formerDUIDsKey, rareSubnetsKey}}
+	for _, keys := range []store.BackupKeys{driver.BackupKeys(), ipam.BackupKeys(), overlay.BackupKeys()} {
+		all.Identity = append(all.Identity, keys.Identity...)
+		all.Persistent = append(all.Persistent, keys.Persistent...)
+		all.PerBoot = append(all.PerBoot, keys.PerBoot...)
+	}
+	return all
+}
 
 const (
-	hostIDKey        = "host/id"
-	poolPrefix       = "ipam/pool/"
-	identityPrefixes = 9 // This many leading entries of backupPrefixes are the host's identity.
+	hostIDKey  = "host/id"
+	poolPrefix = "ipam/pool/"
 	// maxBackupRecords limits the backup. If a host has more records, only its identity is saved.
 	maxBackupRecords = 20_000
 	// backupTimeout limits how long the backup delays the shutdown.
@@ -114,14 +113,15 @@ func (p *components) saveBackup(instance string, log logrus.FieldLogger) error {
 	if all.Copies, err = readCopies(ctx, p.weft); err != nil {
 		return err
 	}
-	all.Weft, err = collectRecords(ctx, p.weft, backupPrefixes, maxBackupRecords)
+	keys := backupKeys()
+	all.Weft, err = collectRecords(ctx, p.weft, slices.Concat(keys.Identity, keys.Persistent), maxBackupRecords)
 	if err == nil {
-		all.Run, err = collectRecords(ctx, p.run, backupBootPrefixes, maxBackupRecords)
+		all.Run, err = collectRecords(ctx, p.run, keys.PerBoot, maxBackupRecords)
 	}
 	if errors.Is(err, errTooManyRecords) {
 		log.Infof("more than %d records: if the plugin is installed again, run `weft network restore`", maxBackupRecords)
 		all.Run = nil
-		all.Weft, err = collectRecords(ctx, p.weft, backupPrefixes[:identityPrefixes], maxBackupRecords)
+		all.Weft, err = collectRecords(ctx, p.weft, keys.Identity, maxBackupRecords)
 	}
 	if err != nil {
 		return err
@@ -175,8 +175,9 @@ func (p *components) restoreBackup(ctx context.Context, instance, boot string, l
 		log.Warn("the records in the kernel lack some of its bridges and containers: " +
 			"an earlier release ran since, or there were too many. Run `weft network restore`")
 		all.Run = nil
+		identity := backupKeys().Identity
 		all.Weft = slices.DeleteFunc(all.Weft, func(r store.Record) bool {
-			return !slices.ContainsFunc(backupPrefixes[:identityPrefixes], func(p string) bool { return strings.HasPrefix(r.Key, p) })
+			return !slices.ContainsFunc(identity, func(p string) bool { return strings.HasPrefix(r.Key, p) })
 		})
 	}
 	// Write the endpoints first: once the networks are written, no later start repeats the restore.
