@@ -165,7 +165,7 @@ func TestRepairKeepsRoutesToPortsOnlyContainersOutOfMainTable(t *testing.T) {
 	want := h.sh(show)
 	link, table := record.OwnLink(net2), fmt.Sprint(record.RoutingTable(net2))
 	for _, damage := range []string{
-		"ip route add 10.9.0.20 dev " + link + " proto 119; ip route add fd00:9::20 dev " + link + " proto 119", // an interrupted upgrade
+		"ip route add 10.9.0.20 dev " + link + " proto 119; ip route add fd00:9::20 dev " + link + " proto 119", // copies in the main table
 		"ip route flush table " + table,
 		"ip rule del lookup " + table,
 		"ip rule del from 169.254.0.0/16",

@@ -43,7 +43,7 @@ func TestNextDeltaCorrectsWrongEndpoints(t *testing.T) {
 		within(t, 10*time.Second, "b knows the change", func() bool { return b.sees(5, a, list...) })
 
 		lie := a.table.Own()[0]
-		lie.Ranges = []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24")}
+		lie.Policy = cluster.Policy{Text: "policy=closed\n"} // only a copy with a policy replaces one of the same version
 		lie.Endpoints = slices.Clone(lie.Endpoints[:29])
 		lie.Endpoints[3].Addrs = []netip.Addr{addr(200)}
 		b.receive(message{From: bad.id, At: bad.bind, Advertisements: []cluster.Report{{Advertisement: lie}}})

@@ -51,7 +51,7 @@ func (l *Links) ensureRoutes(ctx context.Context, list []datapath.Route, d *data
 		}
 		changed, err := l.route(ctx, r, own, src)
 		if err == nil && r.Table != 0 {
-			err = l.sysctl.PortsOnly(own.Kind, own.Name, d)
+			err = l.restrictToTable(r, own, d)
 		}
 		if err != nil {
 			return fmt.Errorf("route to %s by %s: %w", r.To, r.Link, err)
@@ -62,6 +62,23 @@ func (l *Links) ensureRoutes(ctx context.Context, list []datapath.Route, d *data
 		}
 	}
 	return nil
+}
+
+// restrictToTable makes a route outside the main table the only one to its container. A copy in the main table would
+// open all of the container's ports, and repair removes it only here.
+func (l *Links) restrictToTable(r datapath.Route, own Link, d *datapath.Done) error {
+	if err := l.sysctl.PortsOnly(own.Kind, own.Name, d); err != nil {
+		return err
+	}
+	r.Table = 0
+	err := l.lib.RouteDel(hostRoute(r, own.Index, netip.Addr{}))
+	if errors.Is(err, unix.ESRCH) {
+		return nil
+	}
+	if err == nil {
+		d.Say("%s: removed the route to %s from the main table", r.Link, r.To)
+	}
+	return err
 }
 
 // route creates one route and its neighbor entry. If both are new, as for a starting container, it
