@@ -9,9 +9,9 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// Invalid advertisements that an older release accepted and saved are rejected on load, whether they came from other
-// hosts or from this host.
-func TestInvalidSavedAdvertisementsAreRejected(t *testing.T) {
+// Saved versions and timestamps from the future count as the oldest, whether they came from other hosts or from this
+// host. The other hosts stay, because this host's date may have been set back.
+func TestSavedVersionsFromTheFutureCountAsTheOldest(t *testing.T) {
 	b := newFakeHost(t)
 	p := otherHost("10.44.0.0/16")
 	p.Version = end
@@ -40,7 +40,7 @@ func TestInvalidSavedAdvertisementsAreRejected(t *testing.T) {
 	if c := b.c.Timestamp(); c > until {
 		t.Errorf("timestamp %d", c)
 	}
-	if peers := b.c.Status().Peers; len(peers) != 0 {
-		t.Errorf("believed: %+v", peers)
+	if peers := b.c.Status().Peers; len(peers) != 2 {
+		t.Errorf("peers: %+v", peers)
 	}
 }
