@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
 )
 
 // TestDriverServesRecordedCallsOfThreeEngineVersions replays a container's life cycle as recorded from Docker 20.10, 28
@@ -593,7 +594,7 @@ func TestDHCPRequestForChosenMACHoldsNoLock(t *testing.T) {
 	var requests []string
 	r = newRigWith(t, func(c *testConfig) {
 		c.SetDHCPClient = func(_ context.Context, _ string, pool netip.Prefix, a netip.Addr, mac [6]byte, _ map[string]string) error {
-			requests = append(requests, fmt.Sprint(pool, " ", a, " ", mac))
+			requests = append(requests, fmt.Sprint(pool, " ", a, " ", datapath.MAC(mac)))
 			for name, l := range map[string]interface {
 				TryLock() bool
 				Unlock()

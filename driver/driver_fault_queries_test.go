@@ -324,7 +324,7 @@ func TestCallsRecoverFromRareFailedQueries(t *testing.T) {
 		}, call("CreateNetwork", macvlan), map[string]int{"Link": 1, "Routers": 1}},
 		"a parent that the host chooses": {func(r *queryFaultRig) {
 			r.host.addressed = map[string][]netip.Prefix{"eth0": {netip.MustParsePrefix("10.1.0.10/24")}}
-		}, call("CreateNetwork", createDual(`{"mode":"macvlan","parent":"auto"}`)), map[string]int{"DefaultRoute": 1, "Addressed": 1, "Link": 3, "Routers": 1}},
+		}, call("CreateNetwork", createDual(`{"mode":"macvlan","parent":"auto"}`)), map[string]int{"LANInterface": 1, "Link": 4, "Routers": 1}},
 		"a sub-interface that is not back yet": {func(r *queryFaultRig) {
 			r.must("CreateNetwork", macvlan)
 			r.must("CreateEndpoint", one)

@@ -90,6 +90,7 @@ func TestBackupFromBeforeUpgradeBringsBackLastRelease(t *testing.T) {
 	h.WeftNetwork(t, "later")
 
 	typeBackupBlock(t, h.Engine, harness.CodeBlock(t, "../docs/upgrade.md", "-xzf weft-backup"))
+	h.Allow("restored: ", 0, 60, "the backup has the records of a running network, whose links and tables end with the reboot")
 	h.Boot(t)
 	h.WaitPlugin(t)
 	h.Sees(t, h.LAN.Client, harness.Host4+":8080", "web")

@@ -62,7 +62,7 @@ func upgradeUnderTraffic(t *testing.T, commit string) {
 	unpack := func() { runCodeBlock(t, e, "../docs/upgrade.md", "tar -xzf weft-plugin", file) }
 	// The plugin reads etcd's certificate only after it has opened its files and adopted their records.
 	failWithOpenState := func() {
-		failsToUpgrade(t, e, `"serve",`, `"serve", "--store=https://127.0.0.1:2379", "--store-ca=/missing",`, "setting STORE: open store")
+		failsToUpgrade(t, e, `"serve",`, `"serve", "--store=etcds://127.0.0.1:2379", "--store-ca=/missing",`, "setting STORE: open store")
 	}
 	changes := []change{{"a bundle that fails after it has opened the state", first, failWithOpenState}}
 	if harness.Nightly(t.Name() + ": a bundle that does not start") {

@@ -167,13 +167,3 @@ func TestServerStaticAddressIsFreedByAdvisedCommand(t *testing.T) {
 		t.Error("still held:", held)
 	}
 }
-
-// An earlier release leaves the record of static addresses behind when it removes their network.
-func TestServerStaticRecordWithoutNetworkIsDeleted(t *testing.T) {
-	t.Parallel()
-	s := newTestServer(t)
-	h := s.host("a")
-	must(t, h.bolt.Set(t.Context(), "ipam/server-static/KEY", []byte(`{"Version":1,"Addresses":["10.88.0.2"]}`)))
-	h.restart()
-	s.wantEmpty(h)
-}

@@ -1,6 +1,7 @@
 package gossip
 
 import (
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -92,6 +93,9 @@ func understood(t *testing.T, line string) string {
 	return f[0] + " " + f[1] + " " + textOf(reflect.ValueOf(m))
 }
 
+// namesInSets has the fields that the .meant files know by another name.
+var namesInSets = map[string]string{"Encryption": "Cipher"}
+
 // textOf prints a value without the fields that are zero.
 func textOf(v reflect.Value) string {
 	var parts []string
@@ -101,7 +105,7 @@ func textOf(v reflect.Value) string {
 	case v.Kind() == reflect.Struct:
 		for f, value := range v.Fields() {
 			if !value.IsZero() {
-				parts = append(parts, f.Name+":"+textOf(value))
+				parts = append(parts, cmp.Or(namesInSets[f.Name], f.Name)+":"+textOf(value))
 			}
 		}
 		return "{" + strings.Join(parts, " ") + "}"
