@@ -1,6 +1,6 @@
 # The same rootfs as `make plugin`, for machines without Go:
 #   docker build -o build/plugin/rootfs . && cp plugin.json build/plugin/config.json
-FROM golang:1.26-bookworm AS binary
+FROM golang:1.27-bookworm AS binary
 WORKDIR /src
 COPY . .
 ARG VERSION COMMIT

@@ -34,7 +34,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container: # as in test.yml
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --cgroupns=host --shm-size=6g --volume /lib/modules:/lib/modules:ro
     env:
       REQUIRE_HISTORY: "1"

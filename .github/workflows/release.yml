@@ -20,7 +20,7 @@ jobs:
       contents: read
       packages: write
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     defaults:
       run:

@@ -37,7 +37,7 @@ jobs:
     timeout-minutes: 120
     # The tests need Debian 12 and root, and start engines in namespaces of their own.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init --cgroupns=host --shm-size=6g --volume /lib/modules:/lib/modules:ro
     env:
       REQUIRE_HISTORY: "1"
