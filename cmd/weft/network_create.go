@@ -53,6 +53,7 @@ func (p program) networkCreate(find func() (string, error)) *cobra.Command {
 	fs.BoolVar(&f.IPv6, "ipv6", false, "with --lan: add the IPv6 addresses that the router advertises")
 	fs.BoolVar(&f.Overlay, "overlay", false, "connect containers on the hosts of the cluster")
 	fs.BoolVar(&f.Encrypted, "encrypted", false, "with --overlay: encrypt traffic between hosts with WireGuard")
+	fs.BoolVar(&f.Internal, "internal", false, "let no traffic leave the network")
 	fs.StringVar(&f.Subnet, "subnet", "", "the IPv4 `subnet` (default: found automatically)")
 	fs.StringVar(&f.Gateway, "gateway", "", "the gateway's `address` (default: found automatically)")
 	fs.StringArrayVarP(&f.Options, "opt", "o", nil, "an option of the network, `KEY=VALUE`")

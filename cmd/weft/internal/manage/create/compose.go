@@ -73,6 +73,9 @@ func externalBlock(r Request, reasons ...string) string {
 func fullBlock(n network, driver string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "networks:\n  %s:\n    driver: %s\n", yamlText(n.name), yamlText(driver))
+	if n.internal {
+		b.WriteString("    internal: true\n")
+	}
 	if n.ipv6 {
 		b.WriteString("    enable_ipv6: true\n")
 	}

@@ -22,7 +22,7 @@ func (n network) checkOptions() error {
 	for key, value := range n.options {
 		generic[key] = value
 	}
-	raw := map[string]any{plugin.OptionGeneric: generic}
+	raw := map[string]any{plugin.OptionGeneric: generic, plugin.OptionInternal: n.internal}
 	modes := []string{"bridge", "ipvlan", "macvlan", "overlay"}
 	parsed, err := record.ParseNetworkOptions(record.RespellOptions(raw), modes, "bridge")
 	if err != nil {

@@ -17,7 +17,7 @@ func (c Command) withEngineDefaults(n network) network {
 	if c.EngineConfigErr != nil {
 		c.Warn(fmt.Sprintf("Docker may have default-network-opts that %s does not get: %v", n.name, c.EngineConfigErr))
 	}
-	planned := engine.Settings{Options: map[string]string{}}
+	planned := engine.Settings{Internal: n.internal, Options: map[string]string{}}
 	planned.IPAM.Options = n.ipam
 	maps.Copy(planned.Options, c.EngineConfig.NetworkOptions[c.Driver]) // Docker adds these itself.
 	maps.Copy(planned.Options, n.options)

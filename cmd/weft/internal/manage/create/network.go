@@ -23,6 +23,7 @@ type network struct {
 	gateway       netip.Addr
 	addresses     netipx.IPRange // addresses is the range for containers, or zero.
 	ipv6          bool
+	internal      bool
 	placeholders  netip.Prefix // placeholders is the IPv6 subnet of a planned LAN network, or zero.
 }
 
@@ -57,6 +58,9 @@ func (n network) dockerArgs(driver string) []string {
 
 // sharedFlags returns the flags that Docker's command and weft's spell alike.
 func (n network) sharedFlags() (args []string) {
+	if n.internal {
+		args = append(args, "--internal")
+	}
 	for _, key := range sortedKeys(n.options) {
 		args = append(args, "-o", key+"="+n.options[key])
 	}
@@ -82,7 +86,7 @@ func (n network) checkGateway() error {
 
 // networkOf returns the arguments with which a network of the engine was created.
 func networkOf(e engine.Network) network {
-	n := network{name: e.Name, options: e.Options, ipam: e.IPAM.Options, ipv6: e.EnableIPv6}
+	n := network{name: e.Name, options: e.Options, ipam: e.IPAM.Options, ipv6: e.EnableIPv6, internal: e.Internal}
 	n.addresses, _ = parseRange(n.ipam["range"]) // A list by host equals no --range.
 	for _, config := range e.IPAM.Config {
 		subnet, err := parseSubnet(config.Subnet)
@@ -125,6 +129,10 @@ func (r Request) difference(n network) string {
 		return "without the range " + given.addresses.String()
 	case given.ipv6 && !n.ipv6:
 		return "without IPv6"
+	case given.internal && !n.internal:
+		return "without --internal"
+	case !given.internal && n.internal:
+		return "with --internal"
 	case r.leases() && n.ipam["dhcp"] == "":
 		return "without DHCP"
 	}

@@ -28,9 +28,9 @@ func argumentErrorf(format string, args ...any) error {
 
 // Flags holds the command's flags as they were typed.
 type Flags struct {
-	LAN, Overlay, Encrypted, IPv6          bool
-	Plugin, Parent, Range, Subnet, Gateway string
-	Options, IPAMOptions                   []string
+	LAN, Overlay, Encrypted, IPv6, Internal bool
+	Plugin, Parent, Range, Subnet, Gateway  string
+	Options, IPAMOptions                    []string
 }
 
 // Request is a parsed command line.
@@ -56,7 +56,7 @@ func (f Flags) Parse(name string) (r Request, err error) {
 	if err := f.checkCombination(); err != nil {
 		return r, err
 	}
-	n := network{name: name, ipv6: f.IPv6}
+	n := network{name: name, ipv6: f.IPv6, internal: f.Internal}
 	if n.options, err = ParseOptions("-o", f.Options); err != nil {
 		return r, err
 	}
