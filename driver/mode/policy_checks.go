@@ -28,7 +28,9 @@ func checkNoPolicy(n record.Network) error {
 		return nil
 	}
 	return fmt.Errorf("options policy, allow, deny, egress_policy and group: "+
-		"mode %s has none, because frames between its containers do not pass the host's firewall; use -o mode=bridge, or remove them", n.Mode)
+		"mode %s has none, because frames between its containers do not pass the host's firewall; "+
+		"for a policy on the LAN, use an existing bridge of this host, with -o bridge=br0 in place of mode and parent (docs/lan.md); "+
+		"or remove them", n.Mode)
 }
 
 // Policy returns the policy table of a network, without containers. s is the network's State.
