@@ -45,6 +45,32 @@ func (r Rule) origin() string {
 	return " (implied by a deny between groups, because no host advertises the client)"
 }
 
+// Path describes the network between two parties.
+type Path struct {
+	RoutedSubnets []netip.Prefix // the subnets of a routed network; nil in other modes
+	SharesGroups  bool           // SharesGroups is set if the groups of a routed network hold across hosts
+	AcrossHosts   bool           // AcrossHosts is set if the parties are on different hosts
+}
+
+// DecideOn is Decide for a network in any mode. Containers have their Addr too. The policy has the rules of
+// [Policy.ForRouted].
+func (p Policy) DecideOn(path Path, from, to Party, proto datapath.Proto, port uint16) Decision {
+	hasServer := func(subnet netip.Prefix) bool { return subnet.Contains(to.Addr) }
+	if from.Member && !to.Member && path.SharesGroups && slices.ContainsFunc(path.RoutedSubnets, hasServer) {
+		return p.DecideToUnadvertised(from, to, path.RoutedSubnets, proto, port)
+	}
+	if from.Member && to.Member && path.AcrossHosts && len(path.RoutedSubnets) > 0 {
+		return p.DecideAcrossHosts(from, to, proto, port)
+	}
+	if from.Member {
+		from = from.onOwnHost()
+	}
+	if to.Member {
+		to = to.onOwnHost()
+	}
+	return p.Decide(from, to, proto, port)
+}
+
 // DecideAcrossHosts is Decide for two containers of a routed network on different hosts that have this policy.
 func (p Policy) DecideAcrossHosts(from, to Party, proto datapath.Proto, port uint16) Decision {
 	if d := p.atClient(from).Decide(from.onOwnHost(), to, proto, port); !d.Allowed {

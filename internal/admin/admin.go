@@ -42,6 +42,8 @@ const (
 	PathIdentityKeep  = "/v1/identity/keep"
 	// PathSurvey returns what the other hosts advertise for a VNI.
 	PathSurvey = "/v1/cluster/survey"
+	// PathConnections returns the recorded connections, and starts or ends a recording.
+	PathConnections = "/v1/connections"
 	// PathDrain withdraws the routes to containers, or announces them again.
 	PathDrain = "/v1/drain"
 	// PathAntispoof turns a network's source address check on or off.

@@ -13,21 +13,14 @@ func (s side) decide(p policy.Policy, q Question) policy.Decision {
 	p = p.ForRouted(n.RoutedSubnets).WithOnLink(n.OnLink)
 	client, server := n.member(q.From), n.member(q.To)
 	v6 := isIPv6(q.From) || isIPv6(q.To)
-	if s.from.Member && n.unadvertised(s.to) {
+	if s.from.Member {
 		s.from.Addr = client.addr(v6)
-		return p.DecideToUnadvertised(s.from, s.to, n.RoutedSubnets, q.Proto, q.Port)
 	}
-	if len(n.RoutedSubnets) == 0 || !s.from.Member || !s.to.Member || client.Host == server.Host {
-		return p.Decide(s.from, s.to, q.Proto, q.Port)
+	if s.to.Member {
+		s.to.Addr = server.addr(v6)
 	}
-	s.from.Addr, s.to.Addr = client.addr(v6), server.addr(v6)
-	return p.DecideAcrossHosts(s.from, s.to, q.Proto, q.Port)
-}
-
-// unadvertised reports whether a party is an address of a routed network that no host of its cluster advertises.
-func (n Network) unadvertised(p policy.Party) bool {
-	contains := func(subnet netip.Prefix) bool { return subnet.Contains(p.Addr) }
-	return !n.LocalGroups && !p.Member && slices.ContainsFunc(n.RoutedSubnets, contains)
+	path := policy.Path{RoutedSubnets: n.RoutedSubnets, SharesGroups: !n.LocalGroups, AcrossHosts: client.Host != server.Host}
+	return p.DecideOn(path, s.from, s.to, q.Proto, q.Port)
 }
 
 // member returns the container that a word names, or the zero Member.

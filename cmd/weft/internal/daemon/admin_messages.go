@@ -53,6 +53,13 @@ type PolicyRequest struct {
 	Forget string `json:",omitempty"`
 }
 
+// ConnectionsRequest requests the recorded connections of all networks. If Network is set, that network first begins to
+// record for the time RecordFor, or stops if that is 0.
+type ConnectionsRequest struct {
+	Network   string        `json:",omitempty"`
+	RecordFor time.Duration `json:",omitempty"`
+}
+
 // SecretRequest is the request of `weft secret`.
 type SecretRequest struct{ Step, Password string }
 
