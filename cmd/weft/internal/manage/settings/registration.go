@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon/registration"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -35,7 +36,7 @@ func (h Host) declinedToRegister(ctx context.Context, plugin *engine.Managed) bo
 	if h.Runner.DryRun {
 		return !lacksProof(plugin)
 	}
-	var status struct{ RegistrationDeclined bool }
+	var status hoststatus.Host
 	err := admin.Get(ctx, AdminSocket(plugin), admin.PathStatus, &status)
 	return err == nil && status.RegistrationDeclined
 }

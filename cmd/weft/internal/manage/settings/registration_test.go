@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/testutil/enginetest"
 )
 
 func TestRestartKeepsProofOnlyIfEngineHasTheDriver(t *testing.T) {
@@ -35,6 +36,21 @@ func TestRestartKeepsProofOnlyIfEngineHasTheDriver(t *testing.T) {
 		must(t, discardDoubtfulProof(t.Context(), plugin))
 		if hasProof := !lacksProof(plugin); hasProof != wantProof {
 			t.Errorf("%s: has a proof: %t", refusal, hasProof)
+		}
+	}
+}
+
+// The status may come from another version of the plugin, so the test spells it out.
+func TestStatusTellsWhetherPluginDeclinedToRegister(t *testing.T) {
+	for status, want := range map[string]bool{`{"registrationKept":true}`: true, `{}`: false} {
+		socket := enginetest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = fmt.Fprint(w, status)
+		}))
+		plugin := &engine.Managed{Dir: t.TempDir()}
+		must(t, os.Mkdir(filepath.Dir(AdminSocket(plugin)), 0o700))
+		must(t, os.Symlink(socket, AdminSocket(plugin)))
+		if got := (Host{}).declinedToRegister(t.Context(), plugin); got != want {
+			t.Errorf("%s: got %t, want %t", status, got, want)
 		}
 	}
 }
