@@ -32,7 +32,8 @@ func Replace(path, before, after string) error {
 		return err
 	}
 	defer func() { _ = f.Close() }() // Sync reports the errors of writing.
-	present, err := io.ReadAll(f)
+
+	present, err := io.ReadAll(io.LimitReader(f, int64(len(before))+1)) // One more byte shows that the file has grown.
 	if err != nil {
 		return err
 	}

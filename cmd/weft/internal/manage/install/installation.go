@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"sync"
 
@@ -14,6 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/upgrade"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/safefile"
 )
 
@@ -137,7 +137,7 @@ func (in Installation) replacePlugin(ctx context.Context, plugin *engine.Managed
 }
 
 func (in Installation) bundleConfig() ([]byte, error) {
-	return os.ReadFile(filepath.Join(in.Bundle, "config.json"))
+	return input.ReadBytes(filepath.Join(in.Bundle, "config.json"), input.MaxFileSize)
 }
 
 func withoutRepeats(warn func(string)) func(string) {

@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/weftnet/weft/internal/input"
 )
 
 // image is a plugin in the form in which a registry serves it.
@@ -30,7 +32,7 @@ var errNotWeft = errors.New("not a plugin of weft")
 
 // packBundle packs the bundle in dir as the successor of an installed version.
 func packBundle(dir string, installed image) (image, error) {
-	text, err := os.ReadFile(filepath.Join(dir, "config.json"))
+	text, err := input.ReadBytes(filepath.Join(dir, "config.json"), input.MaxFileSize)
 	switch {
 	case errors.Is(err, syscall.ENOTDIR):
 		return image{}, errors.New("not a directory; unpack it with tar -xzf, and name the directory weft-plugin")
