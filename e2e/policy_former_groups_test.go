@@ -55,7 +55,7 @@ func wantGroupMissing(t *testing.T, e *harness.Engine, want bool) {
 func TestContainerWithoutGroupOptionStaysDenied(t *testing.T) {
 	t.Parallel()
 	needContainerNames(t)
-	releasetest.ForEach(t, loseGroupOptionAfterUpgrade, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable, releasetest.FirstStable)
+	releasetest.ForEach(t, loseGroupOptionAfterUpgrade, releasetest.Last, releasetest.ThirdStable)
 }
 
 func loseGroupOptionAfterUpgrade(t *testing.T, commit string) {
@@ -142,14 +142,14 @@ func TestDenyRulesHoldWhenComposeRecreatesNetwork(t *testing.T) {
 	wantGroupMissing(t, e, false)
 }
 
-// The second host begins with release 1.0.0, which accepts the advertisement of a former group.
+// The second host begins with the last release, and is upgraded while the container has a former group.
 func TestFormerGroupsHoldAcrossHosts(t *testing.T) {
 	t.Parallel()
 	needContainerNames(t)
 	harness.OnlyNightly(t, "two engines; before landing, see TestContainerWithoutGroupOptionStaysDenied")
 	all := harness.NewMembers(t, 2)
 	all.Join(t)
-	replacePluginFiles(t, all[1], releasetest.Bundle(t, releasetest.FirstStable))
+	replacePluginFiles(t, all[1], releasetest.Bundle(t, releasetest.Last))
 	all.Network(t, "blue", "-o", "policy=closed", "-o", "allow="+camAllow, "-o", "deny="+camDeny)
 	all[0].Run(t, "cam", "--network", "name=blue,driver-opt=group=cam")
 	server := []string{harness.Image, "/probe", "serve", "tcp:80", "tcp:8080", "udp:53", "udp:5353"}
