@@ -58,22 +58,6 @@ func TestHeartbeatsAcknowledgeManyHostsInRotation(t *testing.T) {
 	}
 }
 
-// The warning about a host that never sent a heartbeat says that the host may run an older release.
-func TestWarningForSilentHostMentionsOlderRelease(t *testing.T) {
-	rec := testNetwork(42)
-	rec.Port = 4793
-	x, now := newMonitor("a", time.Second), time.Now()
-	x.update([]cluster.Peer{{ID: "b", Name: "b", VTEP: vtep(1), Networks: []uint32{42}}}, map[uint32]record.Network{42: rec}, now)
-	const word = "older release"
-	if list := x.Warnings(now.Add(time.Minute)); len(list) != 1 || !strings.Contains(list[0].Reason, word) {
-		t.Errorf("warnings %+v, want a word of an %s", list, word)
-	}
-	x.hosts[tunnelKey{id: "b"}].Received = 1
-	if list := x.Warnings(now.Add(time.Minute)); len(list) != 1 || strings.Contains(list[0].Reason, word) {
-		t.Errorf("warnings %+v, want no word of an %s", list, word)
-	}
-}
-
 // Only the VXLAN devices that carry heartbeats are monitored, because there is room for only a few hundred devices.
 func TestHeartbeatsUseOneDeviceForManyNetworks(t *testing.T) {
 	nets, peer := map[uint32]record.Network{}, cluster.Peer{ID: "b", Name: "b", VTEP: vtep(1)}

@@ -37,9 +37,6 @@ func (x *Monitor) Warnings(now time.Time) (list []cluster.Warning) {
 			what, since = "its packets do not arrive here", heard
 		}
 		why := fmt.Sprintf("containers' traffic: %s (sent %d, received %d, answered %d)", what, t.Sent, t.Received, t.Answered)
-		if t.Received == 0 {
-			why += "; if weft there is an older release, it sends none"
-		}
 		open := fmt.Sprintf("UDP port %d", t.port)
 		if w.encryption == record.EncryptIPsec {
 			open = "IP protocol 50 (ESP)"
