@@ -25,8 +25,7 @@
 //
 // Pure functions have packages of their own. Package record parses options, and request the rest of the engine's
 // requests. Package mode defines what each mode does. Package parent finds the links under a network on a LAN, and
-// gateway its gateway. Package publish chooses the host ports of a container.
-// Package conflict reports which networks
+// gateway its gateway. Package publish chooses the host ports of a container. Package conflict reports which networks
 // cannot coexist. Package unclaimed finds kernel objects without a record. Package status describes networks and
 // endpoints to people.
 //

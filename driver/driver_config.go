@@ -44,7 +44,7 @@ type kernel interface {
 	// FollowPolicyRouting keeps weft's routing rules ahead of a VPN's. Call it after Owned.
 	FollowPolicyRouting(ctx context.Context)
 	// Renew replaces the firewall tables of another release with those of this release. The new tables contain the
-	// elements of s as soon as they exist. It also lets the veth pairs of earlier releases receive BIG TCP packets.
+	// elements of s as soon as they exist.
 	Renew(ctx context.Context, s datapath.State) error
 	// Kept returns the elements that will survive the next change of the firewall tables, even if the tables are
 	// damaged or were written by another release.

@@ -1,7 +1,7 @@
 // Package netdev manages nftables chains on single links:
 //   - [FastPaths] are the fast path: they let frames between containers bypass the bridge.
 //   - [Services] balance connections to service addresses, on the port of the client.
-//   - [Returns] send replies back through the host at which a client reached a published port.
+//   - [ReturnPaths] send replies back through the host at which a client reached a published port.
 //   - [Markers] set the DSCP and priority of a container's packets, and send them through its shaper.
 //   - [HostRedirects] lead LAN containers to the host's addresses outside their subnets.
 //   - [SourceFilters] keep the MAC addresses of host sub-interfaces off the LAN.

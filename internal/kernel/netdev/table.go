@@ -38,7 +38,7 @@ const changeTries = 3
 const dumpTries = 200
 
 // table is the instance's table of the netdev family. Chains whose name has no dot belong to FastPaths, the others to
-// Services, Returns, Markers, HostRedirects and SourceFilters.
+// Services, ReturnPaths, Markers, HostRedirects and SourceFilters.
 type table struct {
 	name string
 	ns   func() int // the network namespace, in the form that netlink libraries use

@@ -11,7 +11,7 @@ import (
 )
 
 // Claim records which host holds an address. If the address is bound to a container's name, Owner is that name.
-// When the container is gone, the claim stays without a host, as allocator.Kept and with the time of the release.
+// When the container is gone, the claim stays without a host, as allocator.Bound and with the time of the release.
 type Claim struct {
 	Version    int
 	Kind       allocator.Kind

@@ -21,8 +21,8 @@ var ErrOtherGateway = errors.New("another host has set another gateway for the p
 // ErrPoolGone rejects a change to a pool that no host has any more.
 var ErrPoolGone = errors.New("the pool is being released")
 
-// Grant describes the recipient of an address. Kept is the revision of the claim that binds the address to the name,
-// if known.
+// Grant describes the recipient of an address. BindingRevision is the revision of the claim that binds the address to
+// the name, if known.
 type Grant struct {
 	As              allocator.Kind
 	Name            string
