@@ -17,6 +17,7 @@ func infobloxBackend() backend {
 			"INFOBLOX_PASSWORD, or in the file that INFOBLOX_PASSWORD_FILE names.",
 	}
 	command.Flags().StringVar(&c.CAFile, "ca", "", "file with the authority of the grid master's certificate")
+	command.Flags().BoolVar(&c.OldCiphers, "old-ciphers", false, "also offer TLS ciphers without forward secrecy")
 	command.Flags().StringVar(&c.View, "view", "default", "network view for networks without server.view")
 	command.Flags().Var((*containerFlag)(&c.Containers), "container", "network containers for new networks")
 	return backend{command: command, open: func(ctx context.Context, args []string, env func(string) string) (_ server.Backend, err error) {

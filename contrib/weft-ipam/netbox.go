@@ -16,6 +16,7 @@ func netboxBackend() backend {
 		Long: "Keep the plan in NetBox. The API token is in NETBOX_TOKEN, or in the file that\nNETBOX_TOKEN_FILE names.",
 	}
 	command.Flags().StringVar(&c.CAFile, "ca", "", "file with the authority of NetBox's certificate")
+	command.Flags().BoolVar(&c.OldCiphers, "old-ciphers", false, "also offer TLS ciphers without forward secrecy")
 	command.Flags().StringVar(&c.VRF, "vrf", "", "VRF for networks without server.vrf (default: the global table)")
 	command.Flags().Var((*containerFlag)(&c.Containers), "container", "container prefixes for new networks")
 	return backend{command: command, open: func(ctx context.Context, args []string, env func(string) string) (_ server.Backend, err error) {

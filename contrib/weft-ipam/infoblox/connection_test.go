@@ -49,7 +49,7 @@ func TestEmulatedInfobloxGetsOneLoginPerSession(t *testing.T) {
 }
 
 func TestEmulatedInfobloxTLSFailuresNameTheirCause(t *testing.T) {
-	open := func(config *tls.Config) error {
+	open := func(config *tls.Config, offerOldCiphers bool) error {
 		h := httptest.NewUnstartedServer(emulate(t))
 		h.TLS = config
 		h.StartTLS()
@@ -58,24 +58,22 @@ func TestEmulatedInfobloxTLSFailuresNameTheirCause(t *testing.T) {
 		if err := os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: h.Certificate().Raw}), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, err := infoblox.Open(t.Context(), infoblox.Config{URL: h.URL, CAFile: ca, User: "weft", Password: password})
+		_, err := infoblox.Open(t.Context(), infoblox.Config{URL: h.URL, CAFile: ca, User: "weft", Password: password, OldCiphers: offerOldCiphers})
 		return err
 	}
 	oldCiphers := &tls.Config{MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_GCM_SHA256}}
-	t.Setenv("GODEBUG", "")
 	for want, config := range map[string]*tls.Config{
 		"factory certificate": selfSigned(t, "www.infoblox.com"),
 		"only a common name":  selfSigned(t, "grid.lab.example"),
 		"only old ciphers":    oldCiphers,
 		"enable TLS 1.2":      {MinVersion: tls.VersionTLS10, MaxVersion: tls.VersionTLS11},
 	} {
-		if err := open(config); err == nil || !strings.Contains(err.Error(), want) {
+		if err := open(config, false); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
-	t.Setenv("GODEBUG", "tlsrsakex=1")
-	if err := open(oldCiphers); err != nil {
-		t.Errorf("with the advised setting: %v", err)
+	if err := open(oldCiphers, true); err != nil {
+		t.Errorf("with the advised flag: %v", err)
 	}
 }
 

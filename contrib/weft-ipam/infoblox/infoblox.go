@@ -24,8 +24,10 @@ import (
 // Config says where the grid master is, how to log in, and which network view and network containers to use.
 type Config struct {
 	URL, CAFile, User, Password string
-	View                        string // the network view for networks without server.view
-	Containers                  []netip.Prefix
+	// OldCiphers admits a server that has only RSA key exchange.
+	OldCiphers bool
+	View       string // the network view for networks without server.view
+	Containers []netip.Prefix
 	// ReloadPassword may be nil. It is called after the grid has rejected a login.
 	ReloadPassword func() (string, error)
 }
@@ -85,7 +87,7 @@ func Open(ctx context.Context, c Config) (server.Backend, error) {
 		base += "/wapi/v2.5"
 	}
 	first := c.credentials(c.Password)
-	config := rest.Config{Name: "Infoblox", URL: base, CAFile: c.CAFile, Authorization: first.Authorization, Secrets: first.Secrets, SessionCookie: "ibapauth"}
+	config := rest.Config{Name: "Infoblox", URL: base, CAFile: c.CAFile, OldCiphers: c.OldCiphers, Authorization: first.Authorization, Secrets: first.Secrets, SessionCookie: "ibapauth"}
 	if c.ReloadPassword != nil {
 		config.Reload = func() (rest.Credentials, error) {
 			password, err := c.ReloadPassword()

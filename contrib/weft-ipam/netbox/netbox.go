@@ -32,8 +32,10 @@ const (
 // Config says where NetBox is, how to authenticate, and which VRF and container prefixes to use.
 type Config struct {
 	URL, CAFile, Token string
-	VRF                string // the name of the VRF for networks without server.vrf
-	Containers         []netip.Prefix
+	// OldCiphers admits a server that has only RSA key exchange.
+	OldCiphers bool
+	VRF        string // the name of the VRF for networks without server.vrf
+	Containers []netip.Prefix
 }
 
 type system struct {
@@ -71,7 +73,7 @@ func Open(ctx context.Context, c Config) (server.Backend, error) {
 		scheme = "Bearer "
 	}
 	base := strings.TrimSuffix(strings.TrimRight(c.URL, "/"), "/api") + "/api"
-	api, err := rest.New(rest.Config{Name: "NetBox", URL: base, CAFile: c.CAFile, Authorization: scheme + c.Token, Secrets: []string{c.Token}})
+	api, err := rest.New(rest.Config{Name: "NetBox", URL: base, CAFile: c.CAFile, OldCiphers: c.OldCiphers, Authorization: scheme + c.Token, Secrets: []string{c.Token}})
 	if err != nil {
 		return nil, err
 	}

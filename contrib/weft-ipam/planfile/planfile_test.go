@@ -46,9 +46,9 @@ func TestPlanErrorsNameTheFileAndTheCause(t *testing.T) {
 
 		`[]`:                        `line 1: the plan: want an object in { }`,
 		`{"ranges": "10.0.0.0/8"}`:  `line 1: ranges: want a list in [ ]`,
-		`{"ranges": [8]}`:           `line 1: ranges: want text in quotes`,
-		networks(`{"mtu": "1400"}`): `line 1: networks.mtu: want a whole number`,
-		networks("\n" + `{"addresses": ["10.1.0.5"]}`): `line 2: networks.addresses: ` +
+		`{"ranges": [8]}`:           `line 1: ranges.0: want text in quotes`,
+		networks(`{"mtu": "1400"}`): `line 1: networks.0.mtu: want a whole number`,
+		networks("\n" + `{"addresses": ["10.1.0.5"]}`): `line 2: networks.0.addresses: ` +
 			`want an object like {"10.1.0.5": {"name": "printer"}}`,
 		networks(`{"subnet": "10.0.0.0/24", "addresses": {"printer": {}}}`):  `"printer" is not an IP address`,
 		networks(`{"gateway": "printer"}`):                                   `"printer" is not an address; write it like 10.20.0.5`,

@@ -88,8 +88,7 @@ func plainError(err error, text []byte) error {
 		case strings.HasSuffix(bad.Field, "addresses"):
 			want = `an object like {"10.1.0.5": {"name": "printer"}}`
 		}
-		field := strings.Replace(bad.Field, ".Network.", ".", 1) // the field path includes the struct that savedNetwork embeds
-		return fmt.Errorf("line %d: %s: want %s", lineAt(text, bad.Offset), cmp.Or(field, "the plan"), want)
+		return fmt.Errorf("line %d: %s: want %s", lineAt(text, bad.Offset), cmp.Or(bad.Field, "the plan"), want)
 	}
 	switch m := badValue.FindStringSubmatch(err.Error()); {
 	case m == nil:

@@ -22,7 +22,7 @@ func (c *Client) connectionError(err error) error {
 	switch text := err.Error(); { // package tls exports no types for these errors
 	case strings.Contains(text, "tls: handshake failure"), strings.Contains(text, "tls: insufficient security"):
 		return fmt.Errorf("%s: %w; it probably has only old ciphers: enable one with ECDHE there, "+
-			"or start weft-ipam with GODEBUG=tlsrsakex=1, which gives up forward secrecy", c.config.Name, err)
+			"or start weft-ipam with --old-ciphers, which gives up forward secrecy", c.config.Name, err)
 	case strings.Contains(text, "tls: protocol version not supported"), strings.Contains(text, "unsupported protocol version"):
 		return fmt.Errorf("%s: %w; it has only old versions of TLS: enable TLS 1.2 there", c.config.Name, err)
 	}

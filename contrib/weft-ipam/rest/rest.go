@@ -37,6 +37,7 @@ type Config struct {
 	Name          string   // the IPAM system's name, for use in messages
 	URL           string   // the base URL of all paths
 	CAFile        string   // if CAFile is empty, the system's CAs are trusted
+	OldCiphers    bool     // OldCiphers also offers RSA key exchange, which has no forward secrecy
 	Authorization string   // the value of the Authorization header
 	Secrets       []string // strings that are masked in errors
 	SessionCookie string   // the name of the cookie that replaces Authorization after a login, if the system has one
@@ -77,11 +78,25 @@ func New(c Config) (*Client, error) {
 		Timeout:       requestTime,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		Transport: &http.Transport{
-			TLSClientConfig: &tls.Config{RootCAs: roots}, MaxConnsPerHost: 8, MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second,
+			TLSClientConfig: tlsConfig(roots, c.OldCiphers), MaxConnsPerHost: 8, MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second,
 		},
 	}}
 	client.credentials.Store(&Credentials{c.Authorization, c.Secrets})
 	return client, nil
+}
+
+// tlsConfig returns Go's defaults for TLS, or with oldCiphers also the suites with RSA key exchange.
+func tlsConfig(roots *x509.CertPool, oldCiphers bool) *tls.Config {
+	config := &tls.Config{RootCAs: roots}
+	if !oldCiphers {
+		return config
+	}
+	for _, suite := range tls.CipherSuites() {
+		config.CipherSuites = append(config.CipherSuites, suite.ID)
+	}
+	config.CipherSuites = append(config.CipherSuites, tls.TLS_RSA_WITH_AES_128_GCM_SHA256, tls.TLS_RSA_WITH_AES_256_GCM_SHA384,
+		tls.TLS_RSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_256_CBC_SHA)
+	return config
 }
 
 // Error is an HTTP response whose status is not a success.
