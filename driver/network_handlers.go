@@ -159,10 +159,12 @@ func (d *Driver) admitOverlay(ctx context.Context, n *record.Network, req wire.C
 			return err
 		}
 	}
+	policyOfOptions := n.Options.Policy
 	if err := d.admitWithSavedPolicy(ctx, n); err != nil {
 		return err
 	}
-	return d.chooseOverlayEgress(ctx, n, req)
+	hasPolicy := !policyOfOptions.Zero() || !n.Options.Policy.Zero()
+	return d.chooseOverlayEgress(ctx, n, req, hasPolicy)
 }
 
 // chooseParent chooses this host's parent link if the option parent= is auto or lists several hosts. An existing

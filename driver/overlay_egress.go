@@ -47,8 +47,9 @@ func (d *Driver) expectsPolicy(ctx context.Context, n record.Network, raw map[st
 }
 
 // chooseOverlayEgress gives a requested overlay egress=driver if it has a policy, or if it had that egress before. The
-// cluster has admitted the network, so it has the policy of the other hosts.
-func (d *Driver) chooseOverlayEgress(ctx context.Context, n *record.Network, req wire.CreateNetworkRequest) error {
+// cluster has admitted the network, so it has the policy that was set on other hosts. hasPolicy is also set if that has
+// replaced the one of the options, so that `weft policy set` can still apply the latter.
+func (d *Driver) chooseOverlayEgress(ctx context.Context, n *record.Network, req wire.CreateNetworkRequest, hasPolicy bool) error {
 	if n.Internal || n.Tenant != "" || n.Options.Egress == record.EgressDriver || n.Options.Egress == record.EgressNone {
 		return nil
 	}
@@ -59,7 +60,7 @@ func (d *Driver) chooseOverlayEgress(ctx context.Context, n *record.Network, req
 		}
 		return nil
 	}
-	useDriver, err := d.takesDriverEgress(ctx, *n, req)
+	useDriver, err := d.takesDriverEgress(ctx, *n, req, hasPolicy)
 	if err != nil || !useDriver {
 		return err
 	}
@@ -69,7 +70,7 @@ func (d *Driver) chooseOverlayEgress(ctx context.Context, n *record.Network, req
 }
 
 // takesDriverEgress decides about the egress of an overlay without a record.
-func (d *Driver) takesDriverEgress(ctx context.Context, n record.Network, req wire.CreateNetworkRequest) (bool, error) {
+func (d *Driver) takesDriverEgress(ctx context.Context, n record.Network, req wire.CreateNetworkRequest, hasPolicy bool) (bool, error) {
 	if _, restored := req.Options[plugin.OptionRestored]; restored {
 		egress, err := d.egressInKernel(ctx, n)
 		if err != nil || egress != "" {
@@ -77,7 +78,7 @@ func (d *Driver) takesDriverEgress(ctx context.Context, n record.Network, req wi
 		}
 	}
 	// A node cannot tell a swarm's new network from an old one, so both are left to switchToDriverEgress.
-	if n.Options.Egress != "" || n.Options.Policy.Zero() || swarm.IsNetwork(n.ID) {
+	if n.Options.Egress != "" || !hasPolicy || swarm.IsNetwork(n.ID) {
 		return false, nil
 	}
 	obstacle := d.checkHostCanBeGateway(ctx, n)

@@ -175,8 +175,8 @@ func (d *Driver) advertiseSavedPoliciesLocked() {
 	d.publishPolicies(d.savedPolicies.OfSwarmOverlays())
 }
 
-// admitWithSavedPolicy checks a new overlay against the cluster. Other hosts may have restored a saved policy already,
-// and would then refuse the policy of the options, which the user has not changed.
+// admitWithSavedPolicy checks a new overlay against the cluster. That refuses options without a policy if other hosts
+// have one, as after the user has copied a saved policy into their files first. The saved policy then stands in.
 func (d *Driver) admitWithSavedPolicy(ctx context.Context, n *record.Network) error {
 	restored := *n
 	refusal := d.admit(ctx, n)
@@ -186,6 +186,9 @@ func (d *Driver) admitWithSavedPolicy(ctx context.Context, n *record.Network) er
 	saved, err := d.savedPolicies.ForOverlay(restored)
 	if saved == nil || saved.Obstacle != nil {
 		return join(refusal, err)
+	}
+	if d.cluster.HostOpenedBy(ctx, restored.Options.VNI, saved.Policy) != "" {
+		return refusal
 	}
 	restored.Options.Policy, restored.PolicySet = saved.Policy, saved.PolicySet
 	*n = restored
@@ -219,6 +222,9 @@ func (d *Driver) restoreSavedPolicy(ctx context.Context, id, container string) e
 		obstacle = d.checkSavedPolicyAppliesLocked(ctx, n, m.Saved.Policy)
 	}
 	if obstacle == nil {
+		obstacle = d.checkSavedPolicyOnOtherHosts(ctx, n.rec, m.Saved.Policy)
+	}
+	if obstacle == nil {
 		obstacle = d.applySavedPolicyLocked(ctx, n, *m.Saved)
 	}
 	switch {
@@ -245,6 +251,18 @@ func (d *Driver) checkSavedPolicyAppliesLocked(ctx context.Context, n *network, 
 	}
 	if obstacle := d.checkSwitch(ctx, rec, n.egressSwitch); obstacle != nil {
 		return fmt.Errorf("%w, because %w", errBypassed, obstacle)
+	}
+	return nil
+}
+
+// checkSavedPolicyOnOtherHosts returns an error if a saved policy would open something on another host of an overlay.
+// All hosts follow a restored policy, and their options may be stricter than this host's. Those of a swarm are the same.
+func (d *Driver) checkSavedPolicyOnOtherHosts(ctx context.Context, n record.Network, saved policy.Policy) error {
+	if !d.traits(n).Spans || swarm.IsNetwork(n.ID) {
+		return nil
+	}
+	if host := d.cluster.HostOpenedBy(ctx, n.VNI, saved); host != "" {
+		return fmt.Errorf("it would apply on host %s too, and open paths that the network's options close there", host)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package driver
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -20,22 +19,38 @@ import (
 func (d *Driver) SetPolicy(ctx context.Context, id string, p policy.Policy) error {
 	d.change.Lock()
 	defer d.change.Unlock()
-	n := d.networks[id] // Holding d.change keeps d.networks from changing.
-	if n == nil || n.deleting {
-		return fmt.Errorf("network %s is not on this host; see `weft status networks`", record.Short(id))
-	}
-	if before := n.rec.Options.Policy.Leaving(); p.Leaving() == policy.EgressAny && before != policy.EgressAny {
-		p.Egress = cmp.Or(p.Egress, before)
-	}
-	changed := n.rec
-	changed.Options.Policy = p
-	if err := d.checkPolicyApplies(n.rec, changed); err != nil {
+	n, p, err := d.requestedPolicyLocked(id, p)
+	if err != nil {
 		return err
 	}
 	if err := d.setPolicyLocked(ctx, n, p, d.cluster.Timestamp()); err != nil {
 		return err
 	}
 	return d.savedPolicies.Supersede(ctx, n.rec)
+}
+
+// CheckPolicy returns the error with which [Driver.SetPolicy] would refuse a policy. It changes nothing.
+func (d *Driver) CheckPolicy(ctx context.Context, id string, p policy.Policy) error {
+	d.change.Lock()
+	defer d.change.Unlock()
+	n, p, err := d.requestedPolicyLocked(id, p)
+	if err != nil {
+		return err
+	}
+	_, err = d.recordWithPolicyLocked(ctx, n, p)
+	return err
+}
+
+// requestedPolicyLocked returns the network whose policy a user replaces with p, and the policy that it is to have.
+// The caller holds d.change.
+func (d *Driver) requestedPolicyLocked(id string, p policy.Policy) (*network, policy.Policy, error) {
+	n := d.networks[id] // Holding d.change keeps d.networks from changing.
+	if n == nil || n.deleting {
+		return nil, p, fmt.Errorf("network %s is not on this host; see `weft status networks`", record.Short(id))
+	}
+	changed := n.rec
+	changed.Options.Policy = p.KeepingEgressLimit(n.rec.Options.Policy)
+	return n, changed.Options.Policy, d.checkPolicyApplies(n.rec, changed)
 }
 
 // NoteNetworkName records a network's name in Docker. If the network is removed with a policy of [Driver.SetPolicy], the
@@ -69,31 +84,42 @@ func (d *Driver) FollowPolicy(ctx context.Context, vni uint32, p policy.Policy, 
 func (d *Driver) setPolicyLocked(ctx context.Context, n *network, p policy.Policy, set uint64) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	old, rec := n.rec, n.rec
-	rec.Options.Policy, rec.PolicySet = p, set
-	if err := d.backends[rec.Mode].Validate(&rec); err != nil {
+	rec, err := d.recordWithPolicyLocked(ctx, n, p)
+	if err != nil {
 		return err
 	}
-	if rec.Options.Bridge != "" && old.Options.Policy.Zero() && !p.Zero() {
-		if err := d.checkTenantSubnets(ctx, rec); err != nil {
-			return err
-		}
-	}
-	if err := d.checkRoutedDeny(rec); err != nil {
-		return err
-	}
-	for _, o := range d.networks { // Holding d.change keeps d.networks from changing.
-		if o != n && !o.deleting {
-			if err := conflict.Between(d.backends, rec, o.rec); err != nil {
-				return err
-			}
-		}
-	}
+	rec.PolicySet = set
 	defer d.advertise(n) // Advertise whichever policy is in effect afterwards.
 	if err := d.trackPolicy(ctx, n.id); err != nil {
 		return err
 	}
 	return d.changeOrRollBackLocked(ctx, n, rec)
+}
+
+// recordWithPolicyLocked returns a network's record with another policy, or an error if the network cannot have that.
+// The caller holds d.change.
+func (d *Driver) recordWithPolicyLocked(ctx context.Context, n *network, p policy.Policy) (record.Network, error) {
+	rec := n.rec // Holding d.change keeps n.rec from changing.
+	rec.Options.Policy = p
+	if err := d.backends[rec.Mode].Validate(&rec); err != nil {
+		return rec, err
+	}
+	if rec.Options.Bridge != "" && n.rec.Options.Policy.Zero() && !p.Zero() {
+		if err := d.checkTenantSubnets(ctx, rec); err != nil {
+			return rec, err
+		}
+	}
+	if err := d.checkRoutedDeny(rec); err != nil {
+		return rec, err
+	}
+	for _, o := range d.networks { // Holding d.change keeps d.networks from changing.
+		if o != n && !o.deleting {
+			if err := conflict.Between(d.backends, rec, o.rec); err != nil {
+				return rec, err
+			}
+		}
+	}
+	return rec, nil
 }
 
 // changeOrRollBackLocked gives a network whose containers run a new record, and restores the old one if that fails.

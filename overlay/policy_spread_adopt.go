@@ -1,6 +1,7 @@
 package overlay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/swarm"
 )
 
@@ -63,9 +65,22 @@ func (c *Cluster) RemotePolicy(ctx context.Context, vni uint32) (policy.Policy, 
 	return p, last.Set, err
 }
 
-// admitPolicy gives a new network the policy that was last set on another host. It rejects options with a different
-// policy, because containers would be treated inconsistently, or more openly than the user requested. A swarm repeats
-// the network's original options, so in a swarm the later policy overrides the options.
+// HostOpenedBy returns another host whose options for a VNI forbid something that p allows, or "".
+func (c *Cluster) HostOpenedBy(ctx context.Context, vni uint32, p policy.Policy) string {
+	for _, other := range c.queryHosts(ctx, vni) {
+		if other.Host == c.c.Host || other.Gone || other.Policy.Set != 0 {
+			continue
+		}
+		if theirs, err := readPolicy(other.Policy); err != nil || !p.Within(theirs) {
+			return other.Name
+		}
+	}
+	return ""
+}
+
+// admitPolicy gives a new network the policy that was last set on another host, so that an old file on one host cannot
+// undo `weft policy set`. Without such a policy, each host has that of its options. But a network without any is refused
+// beside hosts that have one, because the user has probably forgotten the options.
 func (c *Cluster) admitPolicy(n *record.Network, others []cluster.Advertisement) error {
 	mine := policyOf(*n)
 	last, host := c.latestPolicy(mine, others)
@@ -74,23 +89,37 @@ func (c *Cluster) admitPolicy(n *record.Network, others []cluster.Advertisement)
 		if err != nil {
 			return fmt.Errorf("VNI %d: host %s has it with a policy that this release cannot read: %w", n.VNI, host, err)
 		}
-		if mine.Text != "" && mine.Text != last.Text && !swarm.IsNetwork(n.ID) {
-			return fmt.Errorf("VNI %d: host %s has it with another policy, from `weft policy set`; "+
-				"leave out policy, allow, deny and egress_policy to use that one here too", n.VNI, host)
-		}
+		c.warnOfAdoptedPolicy(*n, p, host)
 		n.Options.Policy, n.PolicySet = p, last.Set
-		if last.Text != mine.Text {
-			c.c.Log.WithField("vni", n.VNI).Warnf("the network gets the policy that `weft policy set` gave it on host %s, not that of its options", host)
-		}
 		return nil
 	}
 	for _, p := range others {
-		if p.Host != c.c.Host && !p.Gone && p.Policy.Text != mine.Text {
-			return fmt.Errorf("VNI %d: host %s has it with another policy; "+
-				"give the same policy, allow, deny and egress_policy on both, and change it later with `weft policy set`", n.VNI, p.Name)
+		if p.Host != c.c.Host && !p.Gone && mine.Text == "" && p.Policy.Text != "" {
+			return fmt.Errorf("VNI %d: host %s has it with a policy, and these options have none; "+
+				"add policy, allow, deny and egress_policy as there, or open the network there with `weft policy set`", n.VNI, p.Name)
 		}
 	}
 	return nil
+}
+
+// maxLoggedCommand is the length of the longest command that the log has, in bytes.
+const maxLoggedCommand = 1024
+
+// warnOfAdoptedPolicy logs that a new network gets another policy than that of its options.
+func (c *Cluster) warnOfAdoptedPolicy(n record.Network, adopted policy.Policy, host string) {
+	if adopted.Equal(n.Options.Policy) {
+		return
+	}
+	text := fmt.Sprintf("the network gets the policy that `weft policy set` gave it on host %s, not that of its options", host)
+	command := remedy.SetPolicy(record.Short(n.ID), n.Options.Policy.FileToReplace(adopted))
+	switch {
+	case n.Options.Policy.Zero(), swarm.IsNetwork(n.ID): // A swarm repeats the network's original options.
+	case len(command) > maxLoggedCommand:
+		text += "; `weft doctor` prints the command that applies theirs"
+	default:
+		text += "; to apply theirs on all hosts, run `" + command + "`"
+	}
+	c.c.Log.WithField("vni", n.VNI).Warn(text)
 }
 
 // followPolicy passes another host's policy to the driver if it was set later than this host's policy.
@@ -133,6 +162,31 @@ func (c *Cluster) Members(vni uint32) (list []matrix.Member) {
 		}
 	}
 	return list
+}
+
+// OtherPolicies returns the policies that other hosts apply to a network in place of this host's.
+func (c *Cluster) OtherPolicies(n matrix.Network) (list []matrix.OtherPolicy) {
+	for _, k := range c.table.Reports() {
+		p := k.Advertisement
+		text := cmp.Or(p.Policy.Text, policy.Policy{}.String())
+		if p.VNI != n.VNI || p.Gone || p.Host == c.c.Host || text == n.Policy {
+			continue
+		}
+		at := slices.IndexFunc(list, func(o matrix.OtherPolicy) bool { return o.Policy == text })
+		if at < 0 {
+			at = len(list)
+			list = append(list, matrix.OtherPolicy{Policy: text})
+		}
+		list[at].Hosts = append(list[at].Hosts, p.Name)
+	}
+	return slices.DeleteFunc(list, func(o matrix.OtherPolicy) bool { return sameRules(o.Policy, n.Policy) })
+}
+
+// sameRules reports whether two texts are spellings of one policy.
+func sameRules(first, second string) bool {
+	p, firstErr := policy.Parse(first)
+	q, secondErr := policy.Parse(second)
+	return firstErr == nil && secondErr == nil && p.Equal(q)
 }
 
 // Others returns the policy role of each address on other hosts.

@@ -21,9 +21,9 @@ func rulesOf(t *testing.T, text string) policy.Policy {
 	return p
 }
 
-// A host cannot create a network with a different policy than the other hosts have. A policy that was set later with
-// `weft policy set` applies to the new network.
-func TestAdmitRequiresPolicyOfOtherHosts(t *testing.T) {
+// A new network keeps the policy of its options, unless one was set with `weft policy set`. It needs one if other hosts
+// have one.
+func TestAdmitKeepsOwnPolicyUnlessOneWasSet(t *testing.T) {
 	const closed = "policy=closed\nallow web -> db\n"
 	has := func(set uint64, text string) cluster.Advertisement {
 		p := otherHost("10.44.0.0/16")
@@ -35,16 +35,25 @@ func TestAdmitRequiresPolicyOfOtherHosts(t *testing.T) {
 		others []cluster.Advertisement
 		want   string
 		err    string
+		warns  string // the end of the warning
 	}{
-		"the same":      {closed, []cluster.Advertisement{has(0, closed)}, closed, ""},
-		"none":          {closed, []cluster.Advertisement{has(0, "")}, "", "VNI 4242: host there has it with another policy"},
-		"another":       {"policy=open", []cluster.Advertisement{has(0, closed)}, "", "`weft policy set`"},
-		"set since":     {"policy=open", []cluster.Advertisement{has(0, closed), has(7, "policy=closed\n"), has(5, closed)}, "policy=closed\n", ""},
-		"opened since":  {closed, []cluster.Advertisement{has(7, "")}, "", "leave out policy, allow, deny and egress_policy"},
-		"set to this":   {closed, []cluster.Advertisement{has(7, closed), has(0, "")}, closed, ""},
-		"in a swarm":    {closed, []cluster.Advertisement{has(7, "")}, "policy=open\n", ""},
-		"of tomorrow":   {closed, []cluster.Advertisement{has(7, "policy=ajar\n")}, "", "this release cannot read"},
-		"nobody has it": {closed, nil, closed, ""},
+		"the same":    {mine: closed, others: []cluster.Advertisement{has(0, closed)}, want: closed},
+		"the first":   {mine: closed, others: []cluster.Advertisement{has(0, "")}, want: closed},
+		"another":     {mine: closed, others: []cluster.Advertisement{has(0, "policy=closed\n")}, want: closed},
+		"forgotten":   {mine: "policy=open", others: []cluster.Advertisement{has(0, ""), has(0, closed)}, err: "VNI 4242: host there has it with a policy"},
+		"none at all": {mine: "policy=open", others: []cluster.Advertisement{has(0, "")}, want: "policy=open\n"},
+		"set since": {
+			mine: "policy=open", others: []cluster.Advertisement{has(0, closed), has(7, "policy=closed\n"), has(5, closed)},
+			want: "policy=closed\n", warns: "not that of its options",
+		},
+		"opened since": {
+			mine: closed, others: []cluster.Advertisement{has(7, "")},
+			want: "policy=open\n", warns: `'policy=closed' 'allow web -> db' | weft policy set ` + record.Short(testNetwork(4242).ID) + " -`",
+		},
+		"set to this":   {mine: closed, others: []cluster.Advertisement{has(7, closed), has(0, "")}, want: closed},
+		"in a swarm":    {mine: closed, others: []cluster.Advertisement{has(7, "")}, want: "policy=open\n", warns: "not that of its options"},
+		"of tomorrow":   {mine: closed, others: []cluster.Advertisement{has(7, "policy=ajar\n")}, err: "this release cannot read"},
+		"nobody has it": {mine: closed, want: closed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -69,9 +78,44 @@ func TestAdmitRequiresPolicyOfOtherHosts(t *testing.T) {
 				case err != nil || n.Options.Policy.String() != x.want:
 					t.Errorf("error %v, policy\n%s", err, n.Options.Policy)
 				}
+				var warning string
+				for _, entry := range b.log.AllEntries() {
+					if strings.Contains(entry.Message, "gets the policy") {
+						warning = entry.Message
+					}
+				}
+				if !strings.HasSuffix(warning, x.warns) || x.warns == "" && warning != "" {
+					t.Errorf("warning %q, want %q", warning, x.warns)
+				}
 			})
 		})
 	}
+}
+
+func TestPolicyIsComparedWithOptionsOfOtherHosts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newFakeHost(t)
+		b.start(JoinConfig{Keys: [][]byte{make([]byte, cluster.KeyLen)}})
+		b.run()
+		b.waitFor("transport", func() bool { return len(b.transports) == 1 })
+		mine := rulesOf(t, "policy=closed\nallow web -> db")
+		for theirs, want := range map[cluster.Policy]string{
+			{}:                                    "",
+			{Text: "policy=closed\nallow * -> *"}: "",
+			{Text: "policy=closed"}:               "there",
+			{Text: "policy=ajar"}:                 "there",
+			{Text: "policy=closed", Set: 7}:       "",
+		} {
+			p := otherHost("10.44.0.0/16")
+			p.Policy = theirs
+			b.mu.Lock()
+			b.others = []cluster.Advertisement{p}
+			b.mu.Unlock()
+			if got := b.c.HostOpenedBy(t.Context(), 4242, mine); got != want {
+				t.Errorf("beside %+v, the policy opens host %q, want %q", theirs, got, want)
+			}
+		}
+	})
 }
 
 // A host adopts a policy that was set on another host, and advertises it. The host's own address is in the group

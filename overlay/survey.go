@@ -14,9 +14,11 @@ const noTransport = "this host does not talk to other hosts yet; see weft status
 func (c *Cluster) Survey(ctx context.Context, vni uint32) cluster.Survey {
 	_, join := c.requester()
 	s := cluster.Survey{Clustered: c.c.Ready(join)}
+	var own cluster.Policy
 	for _, p := range c.table.Own() {
 		if p.VNI == vni && !p.Gone {
 			s.Own = new(cluster.SettingsOf(p))
+			own = p.Policy
 		}
 	}
 	transport := c.running(ctx)
@@ -33,8 +35,12 @@ func (c *Cluster) Survey(ctx context.Context, vni uint32) cluster.Survey {
 		s.Incomplete = "not all hosts answer; see weft status peers, and try again"
 	}
 	for _, p := range advertisements {
-		if !p.Gone {
-			s.Hosts = append(s.Hosts, cluster.SettingsOf(p))
+		if p.Gone {
+			continue
+		}
+		s.Hosts = append(s.Hosts, cluster.SettingsOf(p))
+		if s.Own != nil && own.DiffersByOptions(p.Policy) {
+			s.OtherPolicy = append(s.OtherPolicy, p.Name)
 		}
 	}
 	return s

@@ -132,7 +132,7 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 func policyTexts(ctx context.Context, x doctor.Plugin) (map[string]string, error) {
 	texts := map[string]string{}
 	for _, n := range x.Networks {
-		if n.Options["policy"] == "" {
+		if n.Options["policy"] == "" && !n.PolicyByCommand {
 			continue
 		}
 		var list []matrix.Network

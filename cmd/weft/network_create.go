@@ -10,11 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/engine"
@@ -35,7 +37,10 @@ was made with docker network create, add its -o vni=NUMBER.
 
 For names across hosts, add -o dns=true on each. Aliases, Compose's service names and Docker before
 29 need weft install --docker-socket, which gives the plugin full control of Docker. dns=true is
-then the default.`
+then the default.
+
+You can repeat the command. If the network exists, the exit code is 0 only if it has all that you
+ask for, including the policy in effect. Otherwise, the error says what to type.`
 
 // networkCreate implements `weft network create`.
 func (p program) networkCreate(find func() (string, error)) *cobra.Command {
@@ -80,7 +85,8 @@ func (p program) networkCreate(find func() (string, error)) *cobra.Command {
 			return err
 		}
 		command := create.Command{Runner: runner(), Driver: driver.name, HasNames: driver.hasNames, ForSwarm: driver.forSwarm, Survey: driver.survey}
-		command.Service = p.installationAt(driver.socket, "").Service
+		installation := p.installationAt(driver.socket, "")
+		command.Service, command.Instance = installation.Service, installation.Instance
 		err = p.adviseFor(driver.socket, p.runCreate(c.Context(), command, driver, request, *forCompose))
 		if errors.As(err, new(create.ArgumentError)) {
 			return usageError{err}
@@ -104,6 +110,14 @@ func (p program) runCreate(ctx context.Context, c create.Command, d networkDrive
 		return err
 	}
 	c.Networks = e.Networks
+	c.Policies = d.policies
+	c.NetworkID = func(ctx context.Context, name string) (string, error) {
+		var found []engine.Network
+		if _, err := client.Inspect(ctx, engine.Networks, []string{name}, &found); err != nil || len(found) == 0 {
+			return "", err
+		}
+		return found[0].ID, nil
+	}
 	c.EngineConfig, c.EngineConfigErr = client.ReadConfig(ctx)
 	c.Warn = p.settingsHost(client, c.Runner).Warn
 	c.Sudo = p.sudo()
@@ -190,4 +204,12 @@ func (d networkDriver) survey(ctx context.Context, vni uint32) (s cluster.Survey
 		return s, errors.New("--overlay: only root can ask the plugin about other hosts; repeat the command with sudo")
 	}
 	return s, err
+}
+
+func (d networkDriver) policies(ctx context.Context) (list []matrix.Network, err error) {
+	err = admin.Post(ctx, d.socket, admin.PathPolicy, daemon.PolicyRequest{}, &list)
+	if errors.Is(err, os.ErrPermission) {
+		return nil, errors.New("only root can ask the plugin; repeat the command with sudo")
+	}
+	return list, err
 }

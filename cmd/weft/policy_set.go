@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
@@ -21,8 +22,16 @@ import (
 // maxPolicyFileSize limits a policy file, in bytes, including comments.
 const maxPolicyFileSize = 1 << 20
 
-func (p program) setPolicy(ctx context.Context, find func() (string, error), word, file string) error {
-	text, err := p.readPolicy(file)
+// policyChange is what `weft policy set` does to a network.
+type policyChange struct {
+	network matrix.Network // the network before the change
+	before  policy.Policy
+	written policy.Policy // the policy of the file
+	after   policy.Policy // the policy that takes effect
+}
+
+func (p program) setPolicy(ctx context.Context, find func() (string, error), word, file string, dryRun bool) error {
+	written, err := p.readPolicy(file)
 	if err != nil {
 		return err
 	}
@@ -34,39 +43,92 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	if err != nil {
 		return err
 	}
-	was := n.Policy
-	req := daemon.PolicyRequest{Network: n.ID, Policy: text, Name: n.Name}
+	before, _ := policy.Parse(n.Policy) // The plugin has already parsed the policy.
+	change := policyChange{network: n, before: before, written: written, after: written.KeepingEgressLimit(before)}
+	if dryRun {
+		return p.previewPolicy(ctx, find, change)
+	}
+	return p.applyPolicy(ctx, find, change)
+}
+
+// previewPolicy implements `weft policy set --dry-run`.
+func (p program) previewPolicy(ctx context.Context, find func() (string, error), c policyChange) error {
+	n := c.network
+	req := daemon.PolicyRequest{Check: n.ID, Policy: c.written.String()}
+	if err := p.post(ctx, find, admin.PathPolicy, req, new([]matrix.Network)); err != nil {
+		return fmt.Errorf("this would fail: %w", err)
+	}
+	n.Policy = c.after.String()
+	_, err := fmt.Fprintf(terminal.Writer{Writer: p.dataOut()}, "network %s: policy %s\n%s%s",
+		n.Title(), c.outcome("would be updated"), c.changedLines(), c.notes(n, "would be"))
+	return err
+}
+
+// applyPolicy sends a policy to the plugin. It does so even if nothing changes here, because the new timestamp makes
+// hosts follow that are out of reach.
+func (p program) applyPolicy(ctx context.Context, find func() (string, error), c policyChange) error {
+	n := c.network
+	req := daemon.PolicyRequest{Network: n.ID, Policy: c.written.String(), Name: n.Name}
 	if n.Name == terminal.Short(n.ID) { // The ID stands in for a name that is unsafe in a shell.
 		req.Name = p.engineNetwork(ctx, n.Name).DockerName()
 	}
 	p.describeNetwork(ctx, &req)
-	if list, err = p.policies(ctx, find, req); err != nil {
+	list, err := p.policies(ctx, find, req)
+	if err != nil {
 		return err
 	}
 	if n, err = onlyNetwork(list, n.ID, matrix.Network.Is); err != nil {
 		return err
 	}
-	empty, _ := n.Empty() // The plugin has already parsed the policy, so Empty cannot fail.
-	now, _ := policy.Parse(n.Policy)
-	notes := emptyGroupsNote(empty) + openedNote(was, n.Policy) + egressPolicyNote(was, text, n.Policy) + engineEgressNote(n) + ingressNote(n)
+	notes := c.notes(n, "is now")
 	if socket, err := find(); err == nil {
 		h, _ := p.fetchStatus(ctx, socket) // The policy is already set, so if the status request fails, only the note is omitted.
-		notes += closedPortsNote(h.RemovedNetworkPorts, n.ID) + restartNote(n, h.Endpoints) + otherHostsNote(n, was)
+		notes += closedPortsNote(h.RemovedNetworkPorts, n.ID) + restartNote(n, h.Endpoints) + c.otherHostsNote(n)
 	}
-	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: policy updated\n%s\n%s\n%s",
-		n.Title(), notes, compose.PolicyReason, compose.PolicyOptions(now))
+	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: policy %s\n%s\n%s\n%s",
+		n.Title(), c.outcome("updated"), notes, compose.PolicyReason, compose.PolicyOptions(c.after))
 	return err
+}
+
+// outcome returns "unchanged" if all hosts had the policy already, and otherwise the word for an update.
+func (c policyChange) outcome(updated string) string {
+	hosts := c.network.HostsWithOtherPolicy()
+	switch {
+	case !c.after.Equal(c.before):
+		return updated
+	case len(hosts) > 0:
+		return updated + " on " + strings.Join(hosts, ", ")
+	}
+	return "unchanged"
+}
+
+// changedLines returns the lines that this host's policy loses after a minus, and those that it gains after a plus.
+func (c policyChange) changedLines() string {
+	var text strings.Builder
+	removed, added := c.before.Diff(c.after)
+	for _, line := range removed {
+		fmt.Fprintln(&text, "-", line)
+	}
+	for _, line := range added {
+		fmt.Fprintln(&text, "+", line)
+	}
+	return text.String()
+}
+
+// notes returns what the user may not expect of the new policy. n is the network with that policy, and verb is "is now"
+// or "would be".
+func (c policyChange) notes(n matrix.Network, verb string) string {
+	empty, _ := n.Empty() // The plugin has already parsed the policy, so Empty cannot fail.
+	return emptyGroupsNote(empty) + c.openedNote(verb) + c.egressPolicyNote(verb) + engineEgressNote(n) + ingressNote(n)
 }
 
 // openedNote returns a note if the old policy was closed and the new policy is open, because it lacks the line
 // policy=closed.
-func openedNote(was, now string) string {
-	before, _ := policy.Parse(was)
-	after, _ := policy.Parse(now)
-	if !before.Closed || after.Closed {
+func (c policyChange) openedNote(verb string) string {
+	if !c.before.Closed || c.after.Closed {
 		return ""
 	}
-	return "# policy is now open, and was closed: traffic is allowed unless a rule denies it; to keep it closed, write policy=closed\n"
+	return "# policy " + verb + " open, and was closed: traffic is allowed unless a rule denies it; to keep it closed, write policy=closed\n"
 }
 
 // closedPortsNote returns a note for each container whose ports from `weft publish` are not yet reopened on a network.
@@ -109,10 +171,8 @@ func restartNote(n matrix.Network, endpoints []status.Endpoint) string {
 }
 
 // otherHostsNote names the other hosts of an overlay, if the change of policy concerns their containers' default routes.
-func otherHostsNote(n matrix.Network, was string) string {
-	before, _ := policy.Parse(was)
-	after, _ := policy.Parse(n.Policy)
-	if n.VNI == 0 || before.LetsNothingLeave() == after.LetsNothingLeave() {
+func (c policyChange) otherHostsNote(n matrix.Network) string {
+	if n.VNI == 0 || c.before.LetsNothingLeave() == c.after.LetsNothingLeave() {
 		return ""
 	}
 	var hosts []string
@@ -130,42 +190,39 @@ func otherHostsNote(n matrix.Network, was string) string {
 
 // egressPolicyNote returns a note if the new policy changes egress_policy, or if the previous egress_policy still
 // applies.
-func egressPolicyNote(was, text, now string) string {
-	before, _ := policy.Parse(was)
-	written, _ := policy.Parse(text)
-	after, _ := policy.Parse(now)
+func (c policyChange) egressPolicyNote(verb string) string {
 	switch {
-	case before.Leaving() != after.Leaving():
-		return fmt.Sprintf("# egress_policy is now %s, and was %s\n", after.Leaving(), before.Leaving())
-	case written.Leaving() != after.Leaving():
-		return fmt.Sprintf("# egress_policy is still %s; to open the network, write egress_policy=any\n", after.Leaving())
+	case c.before.Leaving() != c.after.Leaving():
+		return fmt.Sprintf("# egress_policy %s %s, and was %s\n", verb, c.after.Leaving(), c.before.Leaving())
+	case c.written.Leaving() != c.after.Leaving():
+		return fmt.Sprintf("# egress_policy is still %s; to open the network, write egress_policy=any\n", c.after.Leaving())
 	}
 	return ""
 }
 
-// readPolicy returns the policy in a file without its comments, or an error if it is invalid.
-func (p program) readPolicy(file string) (string, error) {
+// readPolicy returns the policy in a file, or an error if it is invalid.
+func (p program) readPolicy(file string) (policy.Policy, error) {
 	from := p.in
 	if file == "-" {
 		file = "standard input"
 	} else {
 		f, err := os.Open(file)
 		if err != nil {
-			return "", usageError{err}
+			return policy.Policy{}, usageError{err}
 		}
 		defer func() { _ = f.Close() }()
 		from = f
 	}
 	b, err := input.ReadAll(from, maxPolicyFileSize)
 	if errors.Is(err, input.TooLargeError{Limit: maxPolicyFileSize}) {
-		return "", usageErrorf("%s: %v", file, err)
+		return policy.Policy{}, usageErrorf("%s: %v", file, err)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", file, err)
+		return policy.Policy{}, fmt.Errorf("%s: %w", file, err)
 	}
 	rules, err := policy.ParseFile(b)
 	if err != nil {
-		return "", usageErrorf("%s: %v", file, err)
+		return policy.Policy{}, usageErrorf("%s: %v", file, err)
 	}
-	return rules.String(), nil
+	return rules, nil
 }

@@ -468,6 +468,8 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(poolstatus.Server{}, "Warning"),                   // The address server is unreachable in this test.
 		// Releases up to 1.0.0 do not report it.
 		cmpopts.IgnoreFields(status.Endpoint{}, "PublishedFor"),
+		// Releases up to 1.3.0 do not report it.
+		cmpopts.IgnoreFields(status.Network{}, "PolicyAdopted"),
 
 		cmp.FilterPath(func(p cmp.Path) bool { return slices.Contains(left, p.String()) }, cmp.Ignore()),
 	}

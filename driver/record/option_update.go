@@ -1,8 +1,11 @@
 package record
 
 import (
+	"cmp"
+
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/optionspec"
+	"github.com/weftnet/weft/internal/plugin"
 )
 
 // PolicyOptions returns the options that give a network a policy. Those that it does not need have the value "".
@@ -12,6 +15,28 @@ func PolicyOptions(p policy.Policy) map[string]string {
 		values["policy"] = "closed"
 	}
 	return values
+}
+
+// PolicyOf returns the policy that a new network gets from its options. It ignores all other options.
+func PolicyOf(options map[string]string) (policy.Policy, error) {
+	generic := map[string]any{}
+	for key, value := range options {
+		if IsPolicyOption(key) {
+			generic[key] = value
+		}
+	}
+	raw := map[string]any{plugin.OptionGeneric: generic}
+	n, err := ParseNetworkOptions(RespellOptions(raw), []string{ModeBridge}, ModeBridge)
+	if err != nil {
+		return policy.Policy{}, err
+	}
+	return n.Options.Policy, cmp.Or(CheckNewOptions(raw), n.Options.Policy.Check())
+}
+
+// IsPolicyOption reports whether an option is a part of the policy.
+func IsPolicyOption(key string) bool {
+	o, _ := optionspec.FindNetworkOption(key)
+	return o.Update == optionspec.ByPolicySet
 }
 
 // CheckOptionName returns an error if no mode has the option. Its suggestions are for the given mode.

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy"
@@ -26,6 +27,7 @@ func OfNetwork(n record.Network, t mode.Traits, link string) Network {
 		VNI: n.VNI, Port: n.Port, Underlay: n.Underlay, Subnets: []Subnet{}, Created: n.Created,
 		Options: notable(n), PolicyByCommand: n.PolicySet != 0,
 	}
+	s.PolicyAdopted = s.PolicyByCommand && time.Unix(0, int64(n.PolicySet)).Before(n.Created)
 	for _, err := range n.Options.Misreads() {
 		s.Misreads = append(s.Misreads, err.Error())
 	}

@@ -87,6 +87,8 @@ type Network struct {
 	SavedPorts map[string][]string `json:"remembered,omitempty"`
 	// PolicyByCommand is set if the policy comes from `weft policy set`, and not from the network's options.
 	PolicyByCommand bool `json:"policyByCommand,omitempty"`
+	// PolicyAdopted is set if that command ran before the network was created: on another host, or on a removed network.
+	PolicyAdopted bool `json:"policyAdopted,omitempty"`
 	// LostPolicy is the policy that `weft policy set` had given a removed network with the same subnet and parent. It
 	// is set until this network has the same policy in its options, or any policy from `weft policy set`. Commands
 	// match by name instead, where they know both names.

@@ -127,7 +127,7 @@ func (h *policyHost) set(policy string) {
 	if err := os.WriteFile(h.file, []byte(policy), 0o600); err != nil {
 		h.t.Fatal(err)
 	}
-	if code, out, errs := h.Weft(h.t, "policy", "set", h.id, h.file); code != 0 || !strings.Contains(out, "policy updated") {
+	if code, out, errs := h.Weft(h.t, "policy", "set", h.id, h.file); code != 0 || !strings.Contains(out, ": policy ") {
 		h.t.Fatalf("exit %d, %s%s", code, out, errs)
 	}
 }
@@ -236,12 +236,12 @@ func TestPolicySetOnOneHostAppliesOnAll(t *testing.T) {
 		return len(peers) == 2 && !peers[0].Unheard && !peers[1].Unheard
 	})
 	// A host accepts the network if its peers do not respond to its query within 2 s, so retry.
-	waittest.For(t, "a network with another policy is refused", func() error {
+	waittest.For(t, "a network without a policy is refused", func() error {
 		status, m := all[2].create("")
 		if status == 200 {
 			all[2].Must(t, "NetworkDriver.DeleteNetwork", fmt.Sprintf(`{"NetworkID":%q}`, all[2].id))
 		}
-		if !strings.Contains(fmt.Sprint(m["Err"]), "has it with another policy") {
+		if !strings.Contains(fmt.Sprint(m["Err"]), "has it with a policy, and these options have none") {
 			return fmt.Errorf("the answer is %d %v", status, m)
 		}
 		return nil

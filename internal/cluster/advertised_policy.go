@@ -21,18 +21,19 @@ const (
 // policyConflict returns the conflict that arises if another host applies a different policy. The conflict's Reason is
 // empty if the policies are equal.
 func policyConflict(own, p Advertisement, name string) (c Conflict) {
-	c.ID = p.Host
+	c = Conflict{ID: p.Host, Policy: true}
 	switch {
 	case p.Policy.Text == own.Policy.Text:
+	case own.Policy.DiffersByOptions(p.Policy):
+		c.Reason = fmt.Sprintf("host %s has VNI %d with another policy than this host", name, p.VNI)
+		c.Remedy = "create the network again with the same policy on the remaining hosts, " +
+			"or give all hosts one at once with `weft policy set NETWORK FILE`"
 	case p.Policy.After(own.Policy):
 		c.Reason = fmt.Sprintf("this host does not apply the policy that host %s has for VNI %d", name, p.VNI)
 		c.Remedy = "run `weft logs` here for the reason"
-	case own.Policy.Set != 0:
+	default:
 		c.Reason = fmt.Sprintf("host %s does not apply the policy that was set for VNI %d", name, p.VNI)
 		c.Remedy = "run `weft logs` there for the reason, and update weft there if it is older than here"
-	default:
-		c.Reason = fmt.Sprintf("host %s has VNI %d with another policy than this host: each applies its own", name, p.VNI)
-		c.Remedy = "run `weft policy set NETWORK FILE` on one of them, or create the network again with the policy of the other"
 	}
 	return c
 }
@@ -53,6 +54,10 @@ type Policy struct {
 func (p Policy) After(o Policy) bool {
 	return p.Set != 0 && cmp.Or(cmp.Compare(p.Set, o.Set), strings.Compare(p.Text, o.Text)) > 0
 }
+
+// DiffersByOptions reports whether two hosts have created a network with different policies, so that neither follows the
+// other.
+func (p Policy) DiffersByOptions(o Policy) bool { return p.Set == 0 && o.Set == 0 && p.Text != o.Text }
 
 // checkPolicy rejects an invalid policy and invalid groups. The parameter "until" is the latest acceptable timestamp,
 // from [Latest].

@@ -74,7 +74,7 @@ func TestLatestPolicyAppliesOnAllHosts(t *testing.T) {
 	table.Heard("b", "host-1")
 	merge(t, table, withVersion(withPolicy(advertise(1, 1), 0, "theirs"), 2), 0)
 	holds("none was set", "mine", "host-0")
-	if v := table.View(1); len(v.Conflicts) != 1 || !strings.Contains(v.Conflicts[0].Reason, "another policy") {
+	if v := table.View(1); len(v.Conflicts) != 1 || !strings.Contains(v.Conflicts[0].Reason, "another policy") || !v.Conflicts[0].Policy {
 		t.Errorf("conflicts: %v", v.Conflicts)
 	}
 	merge(t, table, withVersion(withPolicy(advertise(1, 1), now-1, "theirs"), 3), 0)

@@ -81,6 +81,8 @@ type Conflict struct {
 	Remedy string `json:"remedy,omitempty"`
 	// VNI identifies the network, because tenants may have the same addresses. Only the status sets it.
 	VNI uint32 `json:"vni,omitempty"`
+	// Policy is set if the two hosts apply different policies. They share the network all the same.
+	Policy bool `json:"policy,omitempty"`
 }
 
 // String returns the conflict in one line.

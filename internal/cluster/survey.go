@@ -10,6 +10,8 @@ type Survey struct {
 	Hosts []Settings `json:",omitempty"`
 	// Own has this host's settings, if it has the network.
 	Own *Settings `json:",omitempty"`
+	// OtherPolicy has the names of the hosts whose options give the network another policy than this host's.
+	OtherPolicy []string `json:",omitempty"`
 	// Incomplete says why Hosts may lack a host, and what to do.
 	Incomplete string `json:",omitempty"`
 }

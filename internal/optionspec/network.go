@@ -61,10 +61,10 @@ var NetworkOptions = []NetworkOption{
 	{Name: plugin.OptionIfacePrefix, Modes: allModes, Update: Updatable, Hosts: MayDiffer},
 
 	// The policy and the firewall. All modes accept the policy's options, so that one without policies can say why.
-	{Name: "policy", Modes: allModes, Update: ByPolicySet, Hosts: MustMatch, Restricts: true},
-	{Name: "allow", Modes: allModes, Update: ByPolicySet, Hosts: MustMatch},
-	{Name: "deny", Modes: allModes, Update: ByPolicySet, Hosts: MustMatch, Restricts: true},
-	{Name: "egress_policy", Modes: allModes, Update: ByPolicySet, Hosts: MustMatch, Restricts: true},
+	{Name: "policy", Modes: allModes, Update: ByPolicySet, Hosts: MayDiffer, Restricts: true},
+	{Name: "allow", Modes: allModes, Update: ByPolicySet, Hosts: MayDiffer},
+	{Name: "deny", Modes: allModes, Update: ByPolicySet, Hosts: MayDiffer, Restricts: true},
+	{Name: "egress_policy", Modes: allModes, Update: ByPolicySet, Hosts: MayDiffer, Restricts: true},
 	{Name: "group", Modes: allModes, Update: Updatable, Hosts: MayDiffer, ClosesPorts: true},
 	{Name: "egress_allow", Modes: oneLink, Update: Updatable, Hosts: MayDiffer, Restricts: true},
 	{Name: "host_firewall", Modes: allModes, Update: Updatable, Hosts: MayDiffer, Restricts: true},

@@ -25,7 +25,10 @@ func RecreateWith(options ...string) string {
 func optionFlags(options []string) string { return " -o " + strings.Join(options, " -o ") }
 
 // SetPolicy returns the command that gives a network a policy, which is in the format of a policy file.
-func SetPolicy(network, policy string) string {
+func SetPolicy(network, policy string) string { return SetPolicyWith("", network, policy) }
+
+// SetPolicyWith is [SetPolicy] for a user who types sudo, which is "sudo " or "", before weft.
+func SetPolicyWith(sudo, network, policy string) string {
 	lines := strings.ReplaceAll(strings.TrimSpace(policy), "\n", "' '")
-	return `printf '%s\n' '` + lines + "' | weft policy set " + network + " -"
+	return `printf '%s\n' '` + lines + "' | " + sudo + "weft policy set " + network + " -"
 }

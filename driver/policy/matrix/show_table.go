@@ -42,6 +42,23 @@ type Network struct {
 	Members       []Member `json:"members"`
 	// Twins has the IDs of the overlapping networks, which use the same addresses on other Ethernet segments.
 	Twins []string `json:"twins,omitempty"`
+	// OtherPolicies has the policies that other hosts of an overlay apply in place of Policy.
+	OtherPolicies []OtherPolicy `json:"otherPolicies,omitempty"`
+}
+
+// OtherPolicy is the policy of some other hosts of an overlay.
+type OtherPolicy struct {
+	Hosts  []string `json:"hosts"`
+	Policy string   `json:"policy"`
+}
+
+// HostsWithOtherPolicy returns the names of the hosts that do not apply this host's policy, sorted.
+func (n Network) HostsWithOtherPolicy() (hosts []string) {
+	for _, other := range n.OtherPolicies {
+		hosts = append(hosts, other.Hosts...)
+	}
+	slices.Sort(hosts)
+	return hosts
 }
 
 // Member is a container of a network, or the host itself.

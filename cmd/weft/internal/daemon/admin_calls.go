@@ -167,6 +167,15 @@ func (p *components) policies(ctx context.Context, req PolicyRequest) (any, erro
 			return nil, err
 		}
 	}
+	if req.Check != "" {
+		rules, err := policy.Parse(req.Policy)
+		if err != nil {
+			return nil, err
+		}
+		if err := p.driver.CheckPolicy(ctx, req.Check, rules); err != nil {
+			return nil, err
+		}
+	}
 	if req.Forget != "" {
 		if err := p.driver.ForgetPolicy(ctx, req.Forget); err != nil {
 			return nil, err
@@ -176,6 +185,7 @@ func (p *components) policies(ctx context.Context, req PolicyRequest) (any, erro
 	for i, n := range list {
 		if n.VNI != 0 {
 			list[i].Members = append(n.Members, p.cluster.Members(n.VNI)...)
+			list[i].OtherPolicies = p.cluster.OtherPolicies(n)
 		} else {
 			list[i].Members = append(n.Members, p.cluster.RoutedMembers(n.ID)...)
 		}

@@ -49,6 +49,8 @@ type PolicyRequest struct {
 	Project       string              `json:",omitempty"`
 	SubnetsChosen bool                `json:",omitempty"`
 	Containers    map[string][]string `json:",omitempty"`
+	// Check is the ID of a network. The request fails if that could not get Policy, and changes nothing.
+	Check string `json:",omitempty"`
 	// Forget is the name or short ID of a removed network whose policy is to be deleted.
 	Forget string `json:",omitempty"`
 }

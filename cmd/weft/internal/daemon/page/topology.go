@@ -339,6 +339,7 @@ func (p *pictureBuilder) report(a cluster.Advertisement) {
 var states = map[health.Code]State{
 	health.HostUnreachable: Unreachable, health.EtcdUnavailable: Unreachable, health.EtcdFull: Unreachable,
 	health.HostRefused: Conflict, health.HostIDDuplicate: Conflict, health.ClusterConflict: Conflict,
+	health.PoliciesDiffer: Conflict,
 }
 
 // finding marks the items that a finding is about, or this host if the topology has none of them.

@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
@@ -35,11 +36,16 @@ type Command struct {
 	HasNames bool   // HasNames means that the plugin has Docker's socket.
 	ForSwarm bool   // ForSwarm means that the plugin has SCOPE=global.
 	Service  bool   // Service means that weft is no managed plugin, and so cannot get that socket.
+	Instance string // Instance is the argument of --instance, if the host has several plugins.
 	HasUFW   bool
 	HostDNS  []netip.Addr // HostDNS lists the servers in the host's resolv.conf.
 	Host     hostinfo.Topology
 	Networks []engine.Network
 	Survey   func(ctx context.Context, vni uint32) (cluster.Survey, error)
+	// Policies asks the plugin for the policies in effect.
+	Policies func(ctx context.Context) ([]matrix.Network, error)
+	// NetworkID asks the engine for the ID of a network that the command has created.
+	NetworkID func(ctx context.Context, name string) (string, error)
 	// SwapsAddresses means that the engine does not say which container an address is for.
 	SwapsAddresses bool
 	// NeedsDNSRoute means that the engine withholds DNS queries, and the plugin lacks DNS_DEFAULT_ROUTE=true.
@@ -89,6 +95,7 @@ func (c Command) createOrConfirm(ctx context.Context, r Request) error {
 		_, err := fmt.Fprintf(c.Runner.Out, "Created %s, an overlay network for the swarm's services: see docs/swarm.md.\n", r.given.name)
 		return err
 	}
+	c.warnOfOtherPolicy(ctx, r)
 	return c.report(r.given, fmt.Sprintf("Created %s, a bridge network on this host.", r.given.name))
 }
 
@@ -183,6 +190,7 @@ func (c Command) createOverlay(ctx context.Context, r Request) error {
 	if err := c.run(ctx, n, c.createStep(n), agree); err != nil || c.Runner.DryRun {
 		return err
 	}
+	c.warnOfOtherPolicy(ctx, r)
 	encryption := "not encrypted"
 	if s.Own != nil && s.Own.Encryption != unencrypted {
 		encryption = "encrypted"
@@ -231,11 +239,20 @@ func (c Command) confirm(ctx context.Context, r Request, existing engine.Network
 	if strings.TrimSuffix(existing.Driver, ":latest") != strings.TrimSuffix(c.Driver, ":latest") {
 		return existsError(n, "with the driver "+existing.Driver)
 	}
-	if difference := r.difference(n); difference != "" {
-		if command := r.updateCommand(existing); command != "" {
-			return fmt.Errorf("network %s: exists already, %s; to change it: %s%s", n.name, difference, c.Sudo, command)
+	want, setPolicy, err := c.comparePolicy(ctx, r, existing)
+	if err != nil {
+		return err
+	}
+	if difference := want.difference(n); difference != "" {
+		command := want.updateCommand(existing)
+		if command == "" {
+			return existsError(n, difference)
 		}
-		return existsError(n, difference)
+		if setPolicy != "" {
+			difference += ", and with another policy"
+			command += " && " + setPolicy
+		}
+		return fmt.Errorf("network %s: exists already, %s; to change it: %s%s", n.name, difference, c.Sudo, command)
 	}
 	lines := []string{fmt.Sprintf("Network %s exists already; nothing was changed.", n.name)}
 	if r.overlay {
@@ -244,6 +261,9 @@ func (c Command) confirm(ctx context.Context, r Request, existing engine.Network
 			return err
 		}
 		lines = append(lines, c.overlaySummary(r, n, s)...)
+	}
+	if setPolicy != "" {
+		return fmt.Errorf("network %s: exists already, with another policy; to change it%s: %s", n.name, r.whereChanged(), setPolicy)
 	}
 	return c.report(n, lines...)
 }
@@ -281,7 +301,7 @@ func (c Command) confirmOverlay(ctx context.Context, r Request, n network) (s cl
 		return s, err
 	}
 	if s.Own == nil {
-		return s, fmt.Errorf("network %s: Docker has it, but the plugin does not; see weft doctor", n.name)
+		return s, unknownToPluginError(n.name)
 	}
 	if asked, ok := r.given.options["encrypted"]; ok && encryptionOf(asked) != s.Own.Encryption {
 		return s, existsError(n, "with encryption "+s.Own.Encryption)
@@ -295,6 +315,10 @@ func CheckAgreement(name string, s cluster.Survey) error {
 		return fmt.Errorf("network %s: %s; on one of the two, type docker network rm %[1]s and create it again", name, reason)
 	}
 	return nil
+}
+
+func unknownToPluginError(name string) error {
+	return fmt.Errorf("network %s: Docker has it, but the plugin does not; see weft doctor", name)
 }
 
 func existsError(n network, difference string) error {

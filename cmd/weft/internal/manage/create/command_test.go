@@ -13,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/dhcp"
@@ -48,6 +49,8 @@ func testCommand() Command {
 			return steps.Step{Line: steps.Line("docker", args...), Do: func(context.Context) error { return nil }}
 		},
 		ProbeDHCP: func(context.Context, string, bool) error { return nil },
+		NetworkID: func(context.Context, string) (string, error) { return "n1", nil },
+		Policies:  func(context.Context) ([]matrix.Network, error) { return nil, nil },
 	}
 }
 
@@ -373,7 +376,6 @@ func TestExistingNetworkIsUpdatedWherePossible(t *testing.T) {
 	c.Networks = []engine.Network{{ID: "n1", Name: "blue", Driver: c.Driver}}
 	c.Networks[0].Options = map[string]string{"mode": "overlay"}
 	expect(t, c, Flags{Overlay: true, Options: []string{"dns=true", "antispoof=false"}}, "weft network update blue -o antispoof=false -o dns=true")
-	expect(t, c, Flags{Overlay: true, Options: []string{"policy=closed"}}, "docker network rm blue")
 	expect(t, c, Flags{Overlay: true, Options: []string{"dns=true", "mtu=1300"}}, "docker network rm blue")
 	expect(t, c, Flags{Options: []string{"dns=true"}}, "docker network rm blue")
 }

@@ -26,7 +26,7 @@ func (n network) servesNames() bool { return n.hasDNS() && n.gateway.IsValid() }
 const grantSocket = "weft install --docker-socket"
 
 func (c Command) installation(r Request) remedy.Installation {
-	return remedy.Installation{Service: c.Service, Plugin: r.plugin}
+	return remedy.Installation{Service: c.Service, Plugin: r.plugin, Instance: c.Instance}
 }
 
 // withPlugin adds the request's --plugin to a command.

@@ -235,7 +235,12 @@ func (c Command) overlaySummary(r Request, n network, s cluster.Survey) (lines [
 			names = append(names, other.Name)
 		}
 		slices.Sort(names)
-		return append(lines, "It is shared with "+strings.Join(names, ", ")+".")
+		lines = append(lines, "It is shared with "+strings.Join(names, ", ")+".")
+		if len(s.OtherPolicy) > 0 {
+			hosts := strings.Join(slices.Sorted(slices.Values(s.OtherPolicy)), ", ")
+			lines = append(lines, "It has another policy on "+hosts+". Each host protects its own containers by its own policy.")
+		}
+		return lines
 	}
 	r.given = r.given.clone()
 	r.given.subnets = nil

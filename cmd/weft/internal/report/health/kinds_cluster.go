@@ -13,6 +13,8 @@ const (
 	EtcdUnavailable    Code = "etcd-unavailable"
 	EtcdFull           Code = "etcd-full"
 	ClusterConflict    Code = "cluster-conflict"
+	PoliciesDiffer     Code = "policies-differ"
+	PolicyOverridden   Code = "policy-overridden"
 	HostIndirect       Code = "host-indirect"
 	HostRelayed        Code = "host-relayed"
 	HostAlone          Code = "host-alone"
@@ -99,6 +101,16 @@ var clusterKinds = map[Code]Kind{
 		Severity: Warning, Title: "hosts disagree about a network", Cuts: true,
 		Follows: "some containers are reached at the wrong host, or not at all",
 		Do:      "create the network with the same options on all hosts",
+	},
+	PoliciesDiffer: {
+		Severity: Warning, Title: "hosts apply different policies to a network",
+		Follows: "each host protects its own containers by its own policy, and connections that only one of the two allows fail between them",
+		Do:      "weft policy set NETWORK FILE",
+	},
+	PolicyOverridden: {
+		Severity: Warning, Title: "an overlay was created with another policy than the one that `weft policy set` had given it",
+		Follows: "the policy of its options has no effect while any host has the network",
+		Do:      "weft policy set NETWORK FILE",
 	},
 	HostIndirect: {
 		Severity: Warning, Title: "a host answers only through others or by TCP",

@@ -43,12 +43,31 @@ func clusterFindings(c overlay.Status) (list []health.Finding) {
 		}
 		list = append(list, withRemedy(code.Of(t.Peer, "%s", t.Reason), t.Remedy).About(t.ID))
 	}
-	for _, d := range c.Disputes {
-		f := withRemedy(health.ClusterConflict.Of("", "%s", d.Reason), d.Remedy).About(d.ID)
-		f.VNI = d.VNI
+	return list
+}
+
+// disputes returns a finding for each conflict with another host.
+func (d Host) disputes() (list []health.Finding) {
+	for _, c := range d.Cluster.Disputes {
+		f := health.ClusterConflict.Of("", "%s", c.Reason)
+		if c.Policy {
+			f = health.PoliciesDiffer.Of(d.subjectOfVNI(c.VNI), "%s", c.Reason)
+		}
+		f = withRemedy(f, c.Remedy).About(c.ID)
+		f.VNI = c.VNI
 		list = append(list, f)
 	}
 	return list
+}
+
+// subjectOfVNI returns an overlay as the subject of a finding, or "" if this host does not have it.
+func (d Host) subjectOfVNI(vni uint32) string {
+	for _, n := range d.Networks {
+		if n.VNI == vni {
+			return "network " + Title(n)
+		}
+	}
+	return ""
 }
 
 // etcdFinding returns the finding about an outage of etcd.

@@ -58,6 +58,7 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 		health.EtcdFull:        func(h *Host) { h.Cluster.Deaf = cluster.Deafness{Since: at, Error: "NOSPACE", FullAt: 7} },
 		health.EtcdUnavailable: func(h *Host) { h.Cluster.Deaf = cluster.Deafness{Since: at, Error: "etcd is away"} },
 		health.ClusterConflict: func(h *Host) { h.Cluster.Disputes = []cluster.Conflict{{Reason: "10.0.0.2 twice"}} },
+		health.PoliciesDiffer:  func(h *Host) { h.Cluster.Disputes = []cluster.Conflict{{Reason: "another policy", Policy: true}} },
 	} {
 		h := Empty()
 		change(&h)
