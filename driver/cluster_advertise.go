@@ -1,7 +1,10 @@
 package driver
 
+import "github.com/weftnet/weft/internal/supervise"
+
 // advertise advertises this host's endpoints of a network.
 func (d *Driver) advertise(n *network) {
+	supervise.Wake(d.recordings.due)
 	if !n.traits.Spans {
 		d.advertiseRouted(n)
 		return
@@ -20,6 +23,7 @@ func (d *Driver) advertise(n *network) {
 
 // advertiseEndpoint advertises a change of one endpoint.
 func (d *Driver) advertiseEndpoint(n *network, e *endpoint) {
+	supervise.Wake(d.recordings.due)
 	if !n.traits.Spans {
 		d.advertiseRouted(n)
 		return

@@ -16,6 +16,7 @@ import (
 
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
@@ -167,6 +168,13 @@ func (c *fakeCluster) Others(record.Network) map[netip.Addr]policy.Party {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.others)
+}
+
+func (c *fakeCluster) Members(uint32) (list []matrix.Member) {
+	for a, party := range c.Others(record.Network{}) {
+		list = append(list, matrix.Member{Addrs: []netip.Addr{a}, Groups: party.Groups, IsHost: party.Host, Host: "other"})
+	}
+	return list
 }
 
 func (c *fakeCluster) Encryption(n record.Network) record.Encryption {

@@ -12,7 +12,7 @@
 //   - endpoint: creating, joining and deleting endpoints, and finding those whose container is gone
 //   - container: a container's names, DNS and health, and its endpoints on several networks
 //   - ports: published ports, those of -p and those that `weft publish` adds
-//   - policy: who may send what: policy rules and groups, egress limits and anti-spoofing
+//   - policy: who may send what: policy rules and groups, egress limits, anti-spoofing, and recorded connections
 //   - ipam: calls from and to the IPAM, about pools, tenants, DHCP and address servers
 //   - lan: ARP and neighbor discovery on the LAN, its router, and the relay of mDNS and SSDP
 //   - parent: the host's link below a network
@@ -56,7 +56,8 @@
 //     and Driver.lastGroups have the same rank; no call holds two of these four.
 //  5. Driver.mu: guards the tables and the contents of the records. It is held for memory access
 //     only, never during a kernel or store operation.
-//  6. The lock inside Driver.known.
+//  6. The locks inside Driver.known and Driver.recordings. A read of the recorded connections has a further one, which
+//     comes right after Driver.change.
 //
 // A function whose caller must hold a lock ends in Locked, and its comment ends with which: d is the Driver, n the
 // network and e the endpoint that it works on. It may take the locks that come later in the order. "n.mu" means at
@@ -79,5 +80,5 @@
 //
 // [New], [Driver.SetIPAM], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.WatchNames],
 // [Driver.WatchHealth], [Driver.FollowForwardChains], [Driver.Register], [Driver.Reconcile], [Driver.Status], [Driver.NetworksWith],
-// [Driver.CheckFree], [Driver.FollowOwnership].
+// [Driver.CheckFree], [Driver.FollowOwnership], [Driver.RecordConnections].
 package driver

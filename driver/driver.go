@@ -79,6 +79,7 @@ type Driver struct {
 	lastGroups    *lastgroups.Table    // lastGroups has the policy groups of container names.
 	savedPolicies *savedpolicy.Table   // savedPolicies has the policies of `weft policy set` that outlive their networks.
 	known         probe.KnownAddresses // known has the last holder of each LAN address.
+	recordings    recordings           // recordings has the lists of who has connected to whom.
 
 	// These flags are atomic because calls about different networks, which share no lock, use them in parallel.
 	sweeping     atomic.Bool // sweeping is set while Sweep runs.
@@ -179,6 +180,9 @@ type network struct {
 	router    gateway.RouterRecord // router says whether the network follows the LAN's router, and to where.
 	// egressSwitch is the side record of overlay_egress_switch.go, or the zero value.
 	egressSwitch egressswitch.Record
+
+	// recordUntil is when rec.Watched ends. Writers hold Driver.change and Driver.mu, so readers need either.
+	recordUntil time.Time
 
 	// repairing guards parentID. Writers also hold Driver.mu, so readers need either.
 	repairing sync.Mutex

@@ -60,6 +60,8 @@ type kernel interface {
 	Guarded() (v4, v6 bool)
 	// Refused returns the number of dropped frames from containers, by host link and reason.
 	Refused(ctx context.Context) (map[string]map[string]uint64, error)
+	// Attempts returns the connections that the firewall has recorded lately.
+	Attempts(ctx context.Context) (map[datapath.Attempt]datapath.AttemptCount, error)
 }
 
 // host queries the host's network configuration.
@@ -187,6 +189,7 @@ func New(c Config) (*Driver, error) {
 		bootID: c.BootID, engineRunning: c.EngineRunning, checkNewOverlay: c.CheckNewOverlay,
 		publishPolicies: c.PublishSavedPolicies,
 	}
+	d.recordings.due = make(chan struct{}, 1)
 	d.lastGroups = lastgroups.New(c.Networks, d.hasNetwork)
 	d.savedPolicies = savedpolicy.New(c.Networks)
 	d.savedPorts = savedports.New(c.Networks, func() time.Time { return d.now() }, d.hasEndpoint)

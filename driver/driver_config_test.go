@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
@@ -72,6 +73,8 @@ func (noRoutedGroups) WithdrawRouted(record.Network)                   {}
 func (noRoutedGroups) RoutedParties(record.Network) map[netip.Addr]policy.Party {
 	return map[netip.Addr]policy.Party{}
 }
+
+func (noRoutedGroups) RoutedMembers(string) []matrix.Member { return nil }
 
 // noProxy is an egress proxy or a discovery relay that opens no socket.
 type noProxy struct{}

@@ -37,6 +37,7 @@ type fakeKernel struct {
 	routes    map[datapath.Route]datapath.Route
 	elements  map[datapath.Element]datapath.Element
 	sockets   map[datapath.Socket]datapath.Socket // A socket with a zero To is only a port reservation.
+	attempts  map[datapath.Attempt]datapath.AttemptCount
 	forward4  bool
 	forward6  bool
 	guard4    bool // guard4 and guard6 say which IP families needed the forwarding guard at the last LiftGuard.
@@ -573,6 +574,12 @@ func (k *fakeKernel) LiftGuard(_ context.Context, needed func() (v4, v6 bool)) e
 }
 
 func (k *fakeKernel) Refused(context.Context) (map[string]map[string]uint64, error) { return nil, nil }
+
+func (k *fakeKernel) Attempts(context.Context) (map[datapath.Attempt]datapath.AttemptCount, error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return maps.Clone(k.attempts), nil
+}
 
 func (*fakeKernel) SetHostAccess(context.Context, datapath.HostAccess) error { return nil }
 func (*fakeKernel) PruneHostAccess(context.Context) error                    { return nil }

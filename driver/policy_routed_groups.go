@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/record"
 )
 
@@ -21,6 +22,8 @@ type routedGroups interface {
 	WithdrawRouted(n record.Network)
 	// RoutedParties returns the containers of other hosts, by address. The map is never nil.
 	RoutedParties(n record.Network) map[netip.Addr]policy.Party
+	// RoutedMembers returns the same containers with their hosts.
+	RoutedMembers(id string) []matrix.Member
 }
 
 // sharesGroups reports whether the groups of a routed network hold across hosts.

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 )
@@ -24,6 +25,8 @@ func (c *fakeRoutedGroups) PublishRouted(n record.Network, list []record.Endpoin
 func (c *fakeRoutedGroups) RoutedParties(n record.Network) map[netip.Addr]policy.Party {
 	return c.Others(n)
 }
+
+func (c *fakeRoutedGroups) RoutedMembers(string) []matrix.Member { return c.Members(0) }
 
 func TestRoutedDenyBetweenGroupsNeedsCluster(t *testing.T) {
 	r := newRigWith(t, func(c *testConfig) { c.Cluster = clockOnly{} })

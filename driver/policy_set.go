@@ -82,6 +82,7 @@ func (d *Driver) FollowPolicy(ctx context.Context, vni uint32, p policy.Policy, 
 // setPolicyLocked validates and applies a policy, and restores the old one if that fails.
 // The caller holds d.change.
 func (d *Driver) setPolicyLocked(ctx context.Context, n *network, p policy.Policy, set uint64) error {
+	d.readConnectionsBeforeChange(ctx)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	rec, err := d.recordWithPolicyLocked(ctx, n, p)

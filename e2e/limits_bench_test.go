@@ -18,7 +18,7 @@ var (
 )
 
 // limitedBenchmarks has the figures that make bench checks, with their limits for Docker 29. Each is a size, or a ratio
-// to the built-in driver in the same run. docs/performance.md lists them too.
+// in the same run, to the built-in driver unless it names a release. docs/performance.md lists them too.
 var limitedBenchmarks = []struct {
 	name   string
 	run    func(*testing.B)
@@ -42,6 +42,12 @@ var limitedBenchmarks = []struct {
 		limit.AtMost(1.15, "processor time: published port, new connections, one network"),
 		limit.AtMost(1.15, "processor time: container to container"),
 		limit.AtMost(1.15, "processor time: container to the outside"),
+	}},
+	{"recording", BenchmarkRecordingCost, []limit.Limit{
+		limit.AtMost(1.05, "processor time: published port, persistent connection, recording, against 1.3.0"),
+		limit.AtMost(1.05, "processor time: published port, new connections, recording, against 1.3.0"),
+		limit.AtMost(1.05, "processor time: container to container, recording, against 1.3.0"),
+		limit.AtMost(1.03, "processor time: container to container, beside a recording, against 1.3.0"),
 	}},
 	{"overlay", BenchmarkOverlayThroughput, []limit.Limit{
 		limit.AtLeast(0.9, "overlay: TCP between hosts"),

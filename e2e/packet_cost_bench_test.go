@@ -268,7 +268,7 @@ func compareCost(b *testing.B, what string, load workload, ours, theirs packetPa
 		}
 	}
 	ratios := micros.ratios("ours", "theirs")
-	harness.Note("%s: %s: %.1f µs, built-in %.1f µs; the middle half of %d ratios is %.2f to %.2f",
+	harness.Note("%s: %s: %.1f µs against %.1f µs; the middle half of %d ratios is %.2f to %.2f",
 		b.Name(), what, micros.median("ours"), micros.median("theirs"), costRounds, ratios[costRounds/4], ratios[3*costRounds/4])
 	harness.Figure("processor time: "+what, micros.ratio("ours", "theirs"))
 	b.ReportMetric(0, "ns/op")

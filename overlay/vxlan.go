@@ -81,9 +81,9 @@ func (b Backend) Network(n record.Network) datapath.State {
 }
 
 // switched reports whether the host forwards all frames unchanged: it is no gateway, does not
-// isolate containers from each other, and has no policy to apply to them.
+// isolate containers from each other, and neither applies a policy to them nor records them.
 func switched(n record.Network) bool {
-	return n.Options.Egress != record.EgressDriver && n.Options.ICC && n.Options.Policy.Zero()
+	return n.Options.Egress != record.EgressDriver && n.Options.ICC && !n.Records()
 }
 
 // Endpoint implements mode.Backend.

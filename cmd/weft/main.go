@@ -176,7 +176,7 @@ needs root. It exits with 1 if it failed or found a problem, and with 2 if its a
 		&cobra.Group{ID: groupRun, Title: "Run:"},
 	)
 	for id, list := range map[string][]*cobra.Command{
-		groupLook: {p.ps(), p.status(), p.explain(), p.ping(), p.test(), p.doctor(), p.logs(), p.support()},
+		groupLook: {p.ps(), p.status(), p.connections(), p.explain(), p.ping(), p.test(), p.doctor(), p.logs(), p.support()},
 		groupChange: {
 			p.address(), p.network(), p.policy(), p.publish(), p.unpublish(), p.drain(), p.migrate(),
 			p.expose(), p.dns(), p.cluster(), p.identity(), p.secret(), p.set(), p.install(), p.upgrade(), p.uninstall(),

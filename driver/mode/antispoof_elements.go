@@ -2,6 +2,7 @@ package mode
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -49,6 +50,15 @@ func SourceAddrs(n record.Network, e record.Endpoint) datapath.InterfaceAddrs {
 		return datapath.InterfaceAddrs{}
 	}
 	return datapath.InterfaceAddrs{MAC: e.MAC, Addr4: e.Addr(record.IPv4), Addr6: e.Addr(record.IPv6)}
+}
+
+// HasFurtherAddress reports whether an address that the IPAM has not assigned to an endpoint is its own: one of
+// allowed_addresses, or an IPv6 address that the kernel derives from its MAC address.
+func HasFurtherAddress(e record.Endpoint, a netip.Addr) bool {
+	if a.Is6() && interfaceID(netip.PrefixFrom(a, 64), e.MAC) == a {
+		return true
+	}
+	return slices.ContainsFunc(e.Sender.Addrs, func(p netip.Prefix) bool { return p.IsSingleIP() && p.Addr() == a })
 }
 
 func source(port string, a netip.Addr) datapath.Element {

@@ -204,6 +204,7 @@ func (b Bridge) Endpoint(n record.Network, e record.Endpoint) datapath.State {
 	}
 	s.Elements = append(s.Elements, antispoofElements(n, e)...)
 	s.Elements = append(s.Elements, noDefaultRouteElements(n, e)...)
+	s.Elements = append(s.Elements, recordingElements(n, e)...)
 	s.FastPaths = fastPathEndpoint(n, e)
 	s.Add(Published(e.Ports, n.Options.Trusted))
 	s.Add(rates(n, e, s.Veths[0]))

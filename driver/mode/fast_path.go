@@ -31,10 +31,13 @@ func checkFastPath(n record.Network) error {
 	return nil
 }
 
+// usesFastPath reports whether a bridge network's frames take the fast path now. They would bypass a recording.
+func usesFastPath(n record.Network) bool { return n.Options.FastPath && !n.Records() }
+
 // fastPathNetwork returns the map of a bridge network's fast path. Its name comes from the network's ID, because a
 // bridge's name of the user's choice would not mark it as [datapath.FastPath.Local].
 func fastPathNetwork(n record.Network) []datapath.FastPath {
-	if !n.Options.FastPath {
+	if !usesFastPath(n) {
 		return nil
 	}
 	name := record.BridgeName(n.ID)
@@ -43,7 +46,7 @@ func fastPathNetwork(n record.Network) []datapath.FastPath {
 
 // fastPathEndpoint returns the hook and the map entry of an endpoint on a bridge network's fast path.
 func fastPathEndpoint(n record.Network, e record.Endpoint) []datapath.FastPath {
-	if !n.Options.FastPath || e.MAC == (datapath.MAC{}) {
+	if !usesFastPath(n) || e.MAC == (datapath.MAC{}) {
 		return nil
 	}
 	// Frames from further addresses take the bridge, so their replies must too: otherwise, connection tracking finds

@@ -47,6 +47,8 @@ type Network struct {
 	// Twin is set if a network on another Ethernet segment had an overlapping subnet when this one was created. Its
 	// policy then records flows by bridge port.
 	Twin bool `json:",omitempty"`
+	// Watched is set while a user has asked the network to record its connections. It is never stored.
+	Watched bool `json:"-"`
 	// Pending is set until the network is complete and about to be acknowledged. If a network is still pending when the
 	// plugin starts, the engine never learned of it.
 	Pending bool `json:",omitempty"`
@@ -231,6 +233,9 @@ func (e Endpoint) Addr(f Family) netip.Addr {
 
 // Switched reports whether the host has a link to each container, and so can see what it sends.
 func (n Network) Switched() bool { return optionspec.Switched.Has(n.Mode) }
+
+// Records reports whether the firewall records the network's connections.
+func (n Network) Records() bool { return n.Watched || !n.Options.Policy.Zero() }
 
 // FirstMTU returns the MTU with which the network was created.
 func (n Network) FirstMTU() int { return cmp.Or(n.TunnelMTU, n.MTU) }

@@ -17,7 +17,7 @@ const (
 // Switched reports whether the set is in the table bridge weft rather than in inet weft.
 func (s Set) Switched() bool {
 	switch s {
-	case SetPorts, SetSenders, SetSources, SetSourceNets, SetBindings:
+	case SetPorts, SetSenders, SetSources, SetSourceNets, SetBindings, SetFrameRecorded:
 		return true
 	default:
 		return s.framePoliced()

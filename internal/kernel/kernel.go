@@ -169,6 +169,11 @@ func (k *Kernel) Refused(ctx context.Context) (map[string]map[string]uint64, err
 	return k.firewall.Refused(ctx)
 }
 
+// Attempts returns the connections that the firewall has recorded lately.
+func (k *Kernel) Attempts(ctx context.Context) (map[datapath.Attempt]datapath.AttemptCount, error) {
+	return k.firewall.Attempts(ctx)
+}
+
 // WritesPackets reports whether the kernel accepts nftables rules that write into packets. Newer kernels refuse them
 // outside the first user namespace.
 //

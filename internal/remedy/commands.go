@@ -13,7 +13,7 @@ var WeftCommands = []string{
 	"network antispoof", "network create", "network follow-router", "network forget", "network restore", "network update",
 	"policy forget", "policy set", "policy show", "policy test",
 	"secret add", "secret prune", "secret remove", "secret use",
-	"completion", "dns", "doctor", "drain", "explain", "expose", "help", "identity", "install", "logs", "migrate", "ping",
+	"completion", "connections", "dns", "doctor", "drain", "explain", "expose", "help", "identity", "install", "logs", "migrate", "ping",
 	"ps", "publish", "serve", "set", "status", "support", "test", "uninstall", "unpublish", "upgrade", "version",
 }
 

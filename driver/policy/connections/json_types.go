@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -72,6 +73,26 @@ func (n *Network) SetNames(networks, containers map[string]string) {
 	}
 }
 
+// ChangedSince returns the connections that an earlier list of the network lacks, or has with fewer attempts.
+func (n Network) ChangedSince(earlier Network) (changed []Connection) {
+	type key struct {
+		from, to netip.Addr
+		service  string
+		allowed  bool
+	}
+	keyOf := func(c Connection) key { return key{c.From.Address, c.To.Address, c.Service(), c.Allowed} }
+	counts := map[key][]uint64{} // Containers that have had the same address in turn have one count each.
+	for _, c := range earlier.Connections {
+		counts[keyOf(c)] = append(counts[keyOf(c)], c.Count)
+	}
+	for _, c := range n.Connections {
+		if !slices.Contains(counts[keyOf(c)], c.Count) {
+			changed = append(changed, c)
+		}
+	}
+	return changed
+}
+
 // Connection stands for all connections from one client to one port of a server that got the same verdict.
 type Connection struct {
 	From     End      `json:"from"`
@@ -115,7 +136,7 @@ type End struct {
 	Address netip.Addr `json:"address"`
 	// Name is the name of the container, also of one on another network, if it is known.
 	Name     string   `json:"name,omitempty"`
-	Endpoint string   `json:"endpoint,omitempty"` // the endpoint ID; set only for containers of the recording host
+	Endpoint string   `json:"endpoint,omitempty"` // the endpoint ID; set only for containers of the recording host, on any network
 	Groups   []string `json:"groups,omitempty"`
 	Host     string   `json:"host,omitempty"` // the host that has the address; "" for the recording host
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/google/nftables"
+
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
 )
 
@@ -17,20 +19,13 @@ func (f *Firewall) Refused(ctx context.Context) (map[string]map[string]uint64, e
 	if !f.framesLocked() || !f.intact { // there may be no table yet
 		return ports, nil
 	}
-	if err := f.dialLocked(); err != nil {
-		return nil, err
-	}
-	if err := f.sock.SetDeadline(deadline(ctx)); err != nil {
-		return nil, err
-	}
 	for _, d := range f.rs.Sets {
 		if !strings.HasPrefix(d.Name(), ruleset.DroppedFor) {
 			continue
 		}
-		els, err := f.conn.GetSetElements(d.NFT())
+		els, err := f.filledSetLocked(ctx, d)
 		if err != nil {
-			f.closeSocketLocked()
-			return nil, fmt.Errorf("read set %s: %w", d.Name(), err)
+			return nil, err
 		}
 		for _, el := range els {
 			e, err := d.Unpack(el.Key, nil)
@@ -44,4 +39,20 @@ func (f *Firewall) Refused(ctx context.Context) (map[string]map[string]uint64, e
 		}
 	}
 	return ports, nil
+}
+
+// filledSetLocked returns the entries of a set that the rules fill themselves.
+func (f *Firewall) filledSetLocked(ctx context.Context, d ruleset.Set) ([]nftables.SetElement, error) {
+	if err := f.dialLocked(); err != nil {
+		return nil, err
+	}
+	if err := f.sock.SetDeadline(deadline(ctx)); err != nil {
+		return nil, err
+	}
+	els, err := f.conn.GetSetElements(d.NFT())
+	if err != nil {
+		f.closeSocketLocked()
+		return nil, fmt.Errorf("read set %s: %w", d.Name(), err)
+	}
+	return els, nil
 }

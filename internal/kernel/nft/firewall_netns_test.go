@@ -32,6 +32,7 @@ func sample() []datapath.Element {
 		{Set: datapath.SetTunnels, Port: 4793},
 		{Set: datapath.SetVPNLinks, Link: "wg0"},
 		{Set: datapath.SetPorts, Link: "wfv0123456789ab"},
+		{Set: datapath.SetFrameRecorded, Link: "wfv0123456789ab"},
 		{Set: datapath.SetSenders, Link: "wfv0123456789ab", MAC: datapath.MAC{2, 0, 0, 0, 0, 1}},
 		{Set: datapath.SetRemotePorts, Net: anyHost[0], Proto: datapath.TCP, Port: 80, To: netip.MustParseAddr("10.1.0.2"), ToPort: 8080},
 		{
@@ -69,6 +70,7 @@ func sample() []datapath.Element {
 			datapath.Element{Set: datapath.SetOtherSubnets, Net: net, To: to.Next()},
 			datapath.Element{Set: datapath.SetSharedSubnets, Net: net, Link: "wfb", To: to},
 			datapath.Element{Set: datapath.SetSharedSubnets, Net: net, Link: "wfb", To: to.Next()},
+			datapath.Element{Set: datapath.SetRecorded, Net: hostPrefix(to)},
 			datapath.Element{Set: datapath.SetNoDefaultRoute, Net: hostPrefix(to)},
 			datapath.Element{Set: datapath.SetHasRoute, Net: net, To: to},
 			datapath.Element{Set: datapath.SetHasRoute, Net: net, To: to.Next()},

@@ -36,6 +36,8 @@ func (d *daemon) adminCalls() map[string]admin.Call {
 		admin.PathDrain:     handler(d, (*components).drain),
 		admin.PathTrial:     d.trials.Answer,
 
+		admin.PathConnections: handler(d, (*components).connections),
+
 		admin.PathIdentity:      handler(d, (*components).identity),
 		admin.PathIdentityAdopt: handler(d, (*components).adoptIdentity),
 		admin.PathIdentityKeep:  handler(d, (*components).keepIdentity),
@@ -191,6 +193,16 @@ func (p *components) policies(ctx context.Context, req PolicyRequest) (any, erro
 		}
 	}
 	return list, nil
+}
+
+// connections handles `weft connections`.
+func (p *components) connections(ctx context.Context, req ConnectionsRequest) (any, error) {
+	if req.Network != "" {
+		if err := p.driver.Record(ctx, req.Network, req.RecordFor); err != nil {
+			return nil, err
+		}
+	}
+	return p.driver.Connections(ctx)
 }
 
 // drain handles `weft drain`.

@@ -189,6 +189,7 @@ func (p *components) loops() map[string]func(context.Context) error {
 		"asking for containers' names":   p.driver.WatchNames,
 		"asking for containers' health":  p.driver.WatchHealth,
 		"following address ownership":    p.driver.FollowOwnership,
+		"recording connections":          p.driver.RecordConnections,
 		"relaying discovery":             p.discovery.Run,
 		"egress by name":                 p.egress.Run,
 		"answering DNS questions":        p.dns.Run,

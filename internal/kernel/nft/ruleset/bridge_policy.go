@@ -131,11 +131,7 @@ var (
 	ip4 = is(protocol, []byte{0x08, 0x00})
 	ip6 = is(protocol, []byte{0x86, 0xdd})
 	// isSYN matches the first segment of a connection: SYN without ACK.
-	isSYN = []expr.Any{
-		&expr.Payload{DestRegister: firstRegister, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
-		&expr.Bitwise{SourceRegister: firstRegister, DestRegister: firstRegister, Len: 1, Mask: []byte{0x12}, Xor: []byte{0}},
-		&expr.Cmp{Op: expr.CmpOpEq, Register: firstRegister, Data: []byte{0x02}},
-	}
+	isSYN = tcpFlags(tcpSYN|tcpACK, expr.CmpOpEq, tcpSYN)
 )
 
 // policyFrames returns the policy rules of the table bridge weft. Not every kernel tracks connections there. So a frame
@@ -327,15 +323,10 @@ func connectsDown(from, to source) []expr.Any {
 
 // recordFlows returns the rules that record flows and renew them. Only new flows count towards the limit of their port.
 func recordFlows(t flowTable) []Rule {
-	tooMany := append(concat(iif), &expr.Dynset{SrcRegKey: firstRegister, SetName: string(setFlowRates),
-		Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: udpFlowTimeout,
-		Exprs: []expr.Any{&expr.Limit{Type: expr.LimitTypePkts, Rate: newFlowRate, Unit: expr.LimitTimeSecond, Burst: newFlowBurst, Over: true}}})
+	tooMany := renewIn(string(setFlowRates), []source{iif}, udpFlowTimeout, overRate(newFlowRate, newFlowBurst))
 	tcp, udp, pass := isByte(l4proto, unix.IPPROTO_TCP), isByte(l4proto, unix.IPPROTO_UDP), goTo("frame_passes")
-	into := func(set string, key []source, d time.Duration) []expr.Any {
-		return append(concat(key...), &expr.Dynset{SrcRegKey: firstRegister, SetName: set, Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: d})
-	}
 	noteUDP := func(v6 bool, key []source) []expr.Any {
-		return append(into(t.udp(v6), key, udpFlowTimeout), into(t.recentUDP(v6), key, udpRenewAfter)...)
+		return append(renewIn(t.udp(v6), key, udpFlowTimeout), renewIn(t.recentUDP(v6), key, udpRenewAfter)...)
 	}
 	var rs []Rule
 	for _, x := range []struct {
@@ -350,7 +341,7 @@ func recordFlows(t flowTable) []Rule {
 			key := x.key(v6)
 			rs = append(rs,
 				// Renew a recorded flow. A UDP flow is renewed at most once a minute.
-				in(x.chain, tcp, ip, isIn(t.tcp(v6), key...), into(t.tcp(v6), key, tcpFlowTimeout), pass),
+				in(x.chain, tcp, ip, isIn(t.tcp(v6), key...), renewIn(t.tcp(v6), key, tcpFlowTimeout), pass),
 				in(x.chain, udp, ip, isIn(t.recentUDP(v6), key...), pass),
 				in(x.chain, udp, ip, isIn(t.udp(v6), key...), noteUDP(v6, key), pass))
 		}
@@ -367,8 +358,8 @@ func recordFlows(t flowTable) []Rule {
 		// Record the flow.
 		in(t.chain("frame_new"), udp, ip4, noteUDP(false, t.key(false)), pass),
 		in(t.chain("frame_new"), udp, ip6, noteUDP(true, t.key(true)), pass),
-		in(t.chain("frame_new"), tcp, ip4, into(t.tcp(false), t.key(false), tcpFlowTimeout), pass),
-		in(t.chain("frame_new"), tcp, ip6, into(t.tcp(true), t.key(true), tcpFlowTimeout), pass),
+		in(t.chain("frame_new"), tcp, ip4, renewIn(t.tcp(false), t.key(false), tcpFlowTimeout), pass),
+		in(t.chain("frame_new"), tcp, ip6, renewIn(t.tcp(true), t.key(true), tcpFlowTimeout), pass),
 		in(t.chain("frame_new"), pass))
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"runtime"
 	"slices"
+	"time"
 
 	"github.com/google/nftables/binaryutil"
 	"github.com/google/nftables/expr"
@@ -87,6 +88,21 @@ func isNotIn(set string, key ...source) []expr.Any {
 	return append(concat(key...), &expr.Lookup{SourceRegister: firstRegister, SetName: set, Invert: true})
 }
 
+// addTo adds a key to a set that the rules fill. It does not renew an entry, so a scanner cannot keep its entries alive.
+func addTo(set string, key []source, timeout time.Duration, with ...expr.Any) []expr.Any {
+	return append(concat(key...), &expr.Dynset{SrcRegKey: firstRegister, SetName: set, Operation: unix.NFT_DYNSET_OP_ADD, Timeout: timeout, Exprs: with})
+}
+
+// renewIn adds a key to a set that the rules fill, or renews its entry.
+func renewIn(set string, key []source, timeout time.Duration, with ...expr.Any) []expr.Any {
+	return append(concat(key...), &expr.Dynset{SrcRegKey: firstRegister, SetName: set, Operation: unix.NFT_DYNSET_OP_UPDATE, Timeout: timeout, Exprs: with})
+}
+
+// overRate is the expression for [renewIn] that matches if the key has had more packets a second than the rate.
+func overRate(rate uint64, burst uint32) expr.Any {
+	return &expr.Limit{Type: expr.LimitTypePkts, Rate: rate, Unit: expr.LimitTimeSecond, Burst: burst, Over: true}
+}
+
 // hasKey matches if an IPv4 map has the key. The kernel requires a register for the result.
 func hasKey(name string, key ...source) []expr.Any {
 	n := nat(name, false, key...)
@@ -104,6 +120,23 @@ func family(v6 bool) []expr.Any {
 		return isByte(nfproto, unix.NFPROTO_IPV6)
 	}
 	return isByte(nfproto, unix.NFPROTO_IPV4)
+}
+
+// TCP flags.
+const (
+	tcpFIN = 0x01
+	tcpSYN = 0x02
+	tcpRST = 0x04
+	tcpACK = 0x10
+)
+
+// tcpFlags compares some of a segment's flags with a value.
+func tcpFlags(mask byte, op expr.CmpOp, value byte) []expr.Any {
+	return []expr.Any{
+		&expr.Payload{DestRegister: firstRegister, Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
+		&expr.Bitwise{SourceRegister: firstRegister, DestRegister: firstRegister, Len: 1, Mask: []byte{mask}, Xor: []byte{0}},
+		&expr.Cmp{Op: op, Register: firstRegister, Data: []byte{value}},
+	}
 }
 
 // loopback matches an address in 127.0.0.0/8 at an offset in the header.

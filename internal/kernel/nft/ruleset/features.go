@@ -42,6 +42,7 @@ const (
 	featureOverlap
 	featureSharedSubnets
 	featureMasqueradeBridges
+	featureRecording
 
 	featureCount = iota
 	// AllFeatures selects every rule.
@@ -94,6 +95,7 @@ var featureTable = [featureCount]struct {
 	{featureOverlap, "twins", []datapath.Set{datapath.SetFrameTwins}},
 	{featureSharedSubnets, "shared_subnets", []datapath.Set{datapath.SetSharedSubnets}},
 	{featureMasqueradeBridges, "masquerade_bridges", []datapath.Set{datapath.SetMasqueradeBridges}},
+	{featureRecording, "recording", []datapath.Set{datapath.SetRecorded, datapath.SetFrameRecorded}},
 }
 
 // featureOfSet is featureTable by set.

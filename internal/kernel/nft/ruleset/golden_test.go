@@ -3,6 +3,7 @@ package ruleset
 import (
 	"flag"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -37,6 +38,9 @@ func allRules(t *testing.T) *Tables {
 	return rs
 }
 
+// recordSides matches the start of the names of the chains that each recordSide has.
+var recordSides = regexp.MustCompile(`^(frame|routed)_(from|to)_`)
+
 // testTables returns the tables inet and bridge, with the rules of some features.
 func testTables(rs *Tables, features Features) []*ruletest.Table {
 	inet, bridge := &ruletest.Table{Family: "inet"}, &ruletest.Table{Family: "bridge"}
@@ -56,6 +60,8 @@ func testTables(rs *Tables, features Features) []*ruletest.Table {
 		chain := ruletest.Chain{Name: c.Name, DocName: c.Name, Type: string(c.Type)}
 		if strings.HasPrefix(c.Name, "drop_") {
 			chain.DocName = "drop_REASON"
+		} else if recordSides.MatchString(c.Name) {
+			chain.DocName = recordSides.ReplaceAllString(c.Name, "SIDE_")
 		} else if c.Table.Family == nftables.TableFamilyINet {
 			chain.DocName = strings.TrimRight(c.Name, "46")
 		}

@@ -74,6 +74,8 @@ type Set struct {
 	Spare bool
 	// Counts marks a set that the rules fill themselves, with drop counters or flows. It has no Elements.
 	Counts bool
+	// Attempts is set for a set with Counts that records connections, and is the kind of its entries.
+	Attempts *datapath.AttemptKind
 	// size limits the entries of a set with Counts; 0 means countedPorts.
 	size  uint32
 	Table *nftables.Table
@@ -161,6 +163,7 @@ func setDefs() []Set {
 	}
 	defs = append(defs, policySets()...)
 	defs = append(defs, betweenBridgesSets()...)
+	defs = append(defs, routedRecordingSets()...)
 	return defs
 }
 
@@ -206,7 +209,7 @@ func (d Set) perFamily() bool {
 		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, SetMDNSFiltered, datapath.SetPortsOnly,
 		datapath.SetLANParents:
 		return false
-	case datapath.SetPoliced, datapath.SetNoGatewayDNS, datapath.SetHostFirewall, datapath.SetFrameTwins,
+	case datapath.SetPoliced, datapath.SetNoGatewayDNS, datapath.SetHostFirewall, datapath.SetFrameTwins, datapath.SetFrameRecorded,
 		datapath.SetFramePort, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut:
 		return false
 	default:

@@ -39,8 +39,8 @@ type Rule struct {
 // supports.
 func New(name string, support Support) (*Tables, error) {
 	t := &nftables.Table{Name: name, Family: nftables.TableFamilyINet}
-	rs := &Tables{Name: name, Tables: []*nftables.Table{t}, Chains: append(chains(t), policyChains(t)...), BySet: map[Lookup]Set{}}
-	rs.Spares = map[Lookup]Set{}
+	rs := &Tables{Name: name, Tables: []*nftables.Table{t}, BySet: map[Lookup]Set{}, Spares: map[Lookup]Set{}}
+	rs.Chains = slices.Concat(chains(t), policyChains(t), routedRecordingChains(t))
 	rs.addSets(t, setDefs())
 	rs.Rules = slices.Concat(
 		onlyWith(featureEncryption, encrypted(support.IPsec)),
@@ -64,6 +64,7 @@ func New(name string, support Support) (*Tables, error) {
 		onlyWith(featurePolicy, policies(support)),
 		onlyWith(featurePolicy|featureSharedSubnets, sharedNetworkPolicy()),
 		onlyWith(featureEgressAllow, egressAllow()),
+		onlyWith(featureRecording, routedRecording()),
 	)
 	if !support.ForwardFIB {
 		rs.Chains = append(rs.Chains, earlyReversePathChain(t))
@@ -75,13 +76,14 @@ func New(name string, support Support) (*Tables, error) {
 	if support.Frames {
 		t := &nftables.Table{Name: name, Family: nftables.TableFamilyBridge}
 		rs.Tables = append(rs.Tables, t)
-		rs.Chains = slices.Concat(rs.Chains, frameChains(t), policyFrameChains(t))
-		rs.addSets(t, append(frameSets(), policyFrameSets()...))
+		rs.Chains = slices.Concat(rs.Chains, frameChains(t), policyFrameChains(t), frameRecordingChains(t))
+		rs.addSets(t, slices.Concat(frameSets(), policyFrameSets(), frameRecordingSets()))
 		spoofing := antiSpoofing()
 		if !support.Writes {
 			spoofing = withTargetLookups(spoofing)
 		}
-		rs.Rules = slices.Concat(rs.Rules, onlyWith(featureBridge, spoofing), onlyWith(featurePolicy, policyFrames()))
+		rs.Rules = slices.Concat(rs.Rules, onlyWith(featureBridge, spoofing), onlyWith(featurePolicy, policyFrames()),
+			onlyWith(featureRecording, frameRecording()))
 	}
 	rs.deriveNeeds()
 	if err := rs.fingerprint(); err != nil {

@@ -1,0 +1,65 @@
+package connections
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
+
+// MaxDuration limits a recording on request. It covers a weekly job.
+const MaxDuration = 8 * 24 * time.Hour
+
+// CheckDuration returns an error if a network cannot record for that time.
+func CheckDuration(d time.Duration) error {
+	if d < 0 || d > MaxDuration {
+		return fmt.Errorf("a recording of %s: write a time of at most 8d, or 0 to stop", d)
+	}
+	return nil
+}
+
+// AddAttempts adds the attempts of one read that concern the list's network, each with its new packets. It returns how
+// many of these the policy refuses.
+func (l *List) AddAttempts(changes map[datapath.Attempt]uint64, r Resolver, judge Judge, now time.Time) (refused uint64) {
+	found := map[entryKey]Connection{}
+	for attempt, packets := range changes {
+		if attempt.Kind != datapath.AttemptStarted && attempt.Kind != datapath.AttemptOpen {
+			continue
+		}
+		c, ok := r.Connection(attempt)
+		if !ok {
+			continue
+		}
+		key := entryKey{from: c.From.key(), to: c.To.key(), protocol: c.Protocol, port: c.Port}
+		// With br_netfilter, both tables record a frame, so their counts must not be added.
+		c.Count = max(found[key].Count, packets)
+		c.Established = found[key].Established || attempt.Kind == datapath.AttemptOpen && attempt.Proto == datapath.TCP
+		found[key] = c
+	}
+	for _, c := range found {
+		verdict := judge.Decide(c)
+		c.Allowed, c.By = verdict.Allowed, verdict.By
+		if !c.Allowed {
+			refused += c.Count
+		}
+		l.Add(c, now)
+	}
+	for attempt := range changes {
+		l.noteLimit(attempt, r)
+	}
+	return refused
+}
+
+func (l *List) noteLimit(attempt datapath.Attempt, r Resolver) {
+	switch attempt.Kind {
+	case datapath.AttemptContainerLimited, datapath.AttemptClientLimited:
+		if client, ok := r.Limited(attempt); ok {
+			l.NoteLimitedClient(client)
+		}
+	case datapath.AttemptServerLimited:
+		if server, ok := r.Limited(attempt); ok {
+			l.NoteLimitedServer(server)
+		}
+	default:
+	}
+}

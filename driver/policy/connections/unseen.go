@@ -1,0 +1,18 @@
+package connections
+
+import "github.com/weftnet/weft/driver/record"
+
+// Unseen describes the traffic of a network that the firewall does not record.
+func Unseen(n record.Network) []string {
+	list := []string{"connections that have carried no packet since then", "broadcasts and multicasts"}
+	if n.VNI != 0 || n.Mode == record.ModeRouted {
+		list = append(list, "connections in which no container of this host takes part")
+	}
+	if n.Options.Egress == record.EgressEngine && !n.Internal {
+		list = append(list, "published ports and traffic to the outside, because the network has egress=engine")
+	}
+	if len(n.Options.EgressAllow) > 0 {
+		list = append(list, "connections to the names of egress_allow, and those that it refuses: see `weft status refused`")
+	}
+	return list
+}

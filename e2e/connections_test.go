@@ -1,0 +1,184 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/weftnet/weft/driver/policy/connections"
+	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/waittest"
+)
+
+// appGroups has the groups of the generated application. Each has one container of that name.
+var appGroups = []string{"web", "api", "db"}
+
+// appServices has what each container serves. Between two high ports, the ports do not show which end is the server.
+var appServices = []string{"tcp:80", "tcp:5432", "tcp:61001", "udp:53", "udp:61002"}
+
+// appFlow is a connection that a container of the application can try.
+type appFlow struct {
+	from             harness.Container
+	to, address, net string
+	port             string
+}
+
+func (f appFlow) target() string { return f.net + "/" + net.JoinHostPort(f.address, f.port) }
+
+// rule returns the flow as a rule, which covers both IP families.
+func (f appFlow) rule() string {
+	return fmt.Sprintf("%s -> %s %s %s", f.from.Name, f.to, f.net, f.port)
+}
+
+func (f appFlow) String() string { return f.from.Name + " to " + f.to + " at " + f.target() }
+
+func TestConnectionsOnBridgeLeadToClosedPolicy(t *testing.T) {
+	t.Parallel()
+	e := harness.NewEngine(t, nil)
+	e.InstallPlugin(t)
+	e.WeftNetwork(t, "blue", "--subnet", net1, "--ipv6", "--subnet", net1v6, "-o", "fastpath=true")
+	flows := startApp(t, harness.Members{e})
+	checkRecordingOnRequest(t, harness.Members{e}, flows)
+}
+
+func TestConnectionsOnOverlayLeadToClosedPolicy(t *testing.T) {
+	t.Parallel()
+	all := harness.NewMembers(t, 2)
+	all.Join(t)
+	all.Network(t, "blue", "-o", "egress=driver")
+	flows := startApp(t, all)
+	checkRecordingOnRequest(t, all, flows)
+}
+
+// startApp starts the application on the network blue, and returns all flows between its containers.
+func startApp(t *testing.T, all harness.Members) (flows []appFlow) {
+	t.Helper()
+	var app []harness.Container
+	for i, name := range appGroups {
+		e := all[i%len(all)]
+		e.Run(t, name, slices.Concat([]string{"--network", "name=blue,driver-opt=group=" + name, harness.Image, "/probe", "serve"}, appServices)...)
+		app = append(app, harness.Container{Engine: e, Name: name, Addrs: e.Addresses(t, name, "blue")})
+	}
+	for _, from := range app {
+		for _, to := range app {
+			if from.Name == to.Name {
+				continue
+			}
+			for _, address := range to.Addrs {
+				for _, service := range appServices {
+					proto, port, _ := strings.Cut(service, ":")
+					flows = append(flows, appFlow{from, to.Name, address, proto, port})
+				}
+			}
+		}
+	}
+	return flows
+}
+
+// checkRecordingOnRequest records a random part of the flows.
+func checkRecordingOnRequest(t *testing.T, all harness.Members, flows []appFlow) {
+	t.Helper()
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	used := slices.DeleteFunc(slices.Clone(flows), func(appFlow) bool { return random.IntN(5) > 0 })
+	for _, e := range all {
+		out, err := e.Weft(t, "connections", "blue", "--record", "1h")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Log(out)
+	}
+	wantFlowsPass(t, used)
+	wantListedVerdicts(t, all, used, func(appFlow) bool { return true })
+	out, _ := all[0].Weft(t, "connections")
+	t.Log(out)
+	all.End(t)
+}
+
+// wantFlowsPass waits until each flow gets a reply.
+func wantFlowsPass(t *testing.T, flows []appFlow) {
+	t.Helper()
+	waittest.For(t, "the flows pass", func() error {
+		answered := answeredFlows(t, flows)
+		flows = slices.DeleteFunc(slices.Clone(flows), func(f appFlow) bool { return answered[f.String()] })
+		if len(flows) > 0 {
+			return fmt.Errorf("no reply: %v", flows)
+		}
+		return nil
+	})
+}
+
+// answeredFlows tries each flow once, and reports by its text whether it got a reply.
+func answeredFlows(t *testing.T, flows []appFlow) map[string]bool {
+	t.Helper()
+	answered := map[string]bool{}
+	for _, client := range appGroups {
+		own := slices.DeleteFunc(slices.Clone(flows), func(f appFlow) bool { return f.from.Name != client })
+		if len(own) == 0 {
+			continue
+		}
+		args := []string{"sweep"}
+		for _, f := range own {
+			args = append(args, f.target())
+		}
+		out, err := own[0].from.Probe(args...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var replies []struct{ Name string }
+		if err := json.Unmarshal([]byte(out), &replies); err != nil {
+			t.Fatal(err)
+		}
+		for i, f := range own {
+			answered[f.String()] = replies[i].Name == f.to
+		}
+	}
+	return answered
+}
+
+// wantListedVerdicts checks that the hosts of both ends list each flow, last with the verdict that the function gives,
+// and that they list nothing else between the containers.
+func wantListedVerdicts(t *testing.T, all harness.Members, flows []appFlow, allowed func(appFlow) bool) {
+	t.Helper()
+	for i, e := range all {
+		want := map[string]bool{}
+		for _, f := range flows {
+			if f.from.Engine == e || slices.Index(appGroups, f.to)%len(all) == i {
+				want[f.String()] = allowed(f)
+			}
+		}
+		got := map[string]bool{}
+		for _, c := range listedConnections(t, e) {
+			f := appFlow{
+				from: harness.Container{Name: strings.Join(c.From.Groups, ",")}, to: strings.Join(c.To.Groups, ","),
+				address: c.To.Address.String(), net: c.Protocol.String(), port: fmt.Sprint(c.Port),
+			}
+			got[f.String()] = c.Allowed // The entries of one flow are sorted by time.
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s: the traffic (-) and the list (+):\n%s", e.Name, diff)
+		}
+	}
+}
+
+func listedConnections(t *testing.T, e *harness.Engine) []connections.Connection {
+	t.Helper()
+	out, err := e.Weft(t, "connections", "blue", "--json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var list []connections.Network
+	if err := json.Unmarshal([]byte(out), &list); err != nil {
+		t.Fatal(err)
+	}
+	return list[0].Connections
+}
