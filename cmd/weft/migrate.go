@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
@@ -45,10 +46,7 @@ the network further options.`,
 	}
 	o := migrate.Options{Env: p.env, Superuser: p.superuser}
 	flags := c.Flags()
-	flags.StringArrayVarP(&o.Files, "file", "f", nil, "a Compose `file` of the project, as for docker compose")
-	flags.StringVarP(&o.Project, "project-name", "p", "", "the project's `name`, as for docker compose")
-	flags.StringVar(&o.ProjectDir, "project-directory", "", "the project's `directory`, as for docker compose")
-	flags.StringArrayVar(&o.EnvFiles, "env-file", nil, "a `file` with variables, as for docker compose")
+	projectFlags(flags, &o)
 	flags.BoolVar(&o.Undo, "undo", false, "go back to Docker's drivers, and remove weft's lines or override")
 	flags.BoolVar(&o.InPlace, "in-place", false, "edit the project's own Compose file instead of writing an override")
 	networks := flags.StringArray("network", nil, "move the network with this `name` instead of a project")
@@ -137,6 +135,14 @@ the network further options.`,
 		return err
 	}
 	return c
+}
+
+// projectFlags adds the flags by which Compose selects a project.
+func projectFlags(flags *pflag.FlagSet, o *migrate.Options) {
+	flags.StringArrayVarP(&o.Files, "file", "f", nil, "a Compose `file` of the project, as for docker compose")
+	flags.StringVarP(&o.Project, "project-name", "p", "", "the project's `name`, as for docker compose")
+	flags.StringVar(&o.ProjectDir, "project-directory", "", "the project's `directory`, as for docker compose")
+	flags.StringArrayVar(&o.EnvFiles, "env-file", nil, "a `file` with variables, as for docker compose")
 }
 
 // noMigrateArgs refuses arguments, which are most likely Compose files or networks.

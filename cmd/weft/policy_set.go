@@ -28,6 +28,8 @@ type policyChange struct {
 	before  policy.Policy
 	written policy.Policy // the policy of the file
 	after   policy.Policy // the policy that takes effect
+	// containerNotes say what the change means for the containers that run now.
+	containerNotes string
 }
 
 func (p program) setPolicy(ctx context.Context, find func() (string, error), word, file string, dryRun bool) error {
@@ -45,6 +47,9 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	}
 	before, _ := policy.Parse(n.Policy) // The plugin has already parsed the policy.
 	change := policyChange{network: n, before: before, written: written, after: written.KeepingEgressLimit(before)}
+	if change.containerNotes, err = p.checkServiceNames(ctx, n, change.after); err != nil {
+		return err
+	}
 	if dryRun {
 		return p.previewPolicy(ctx, find, change)
 	}
@@ -119,7 +124,7 @@ func (c policyChange) changedLines() string {
 // or "would be".
 func (c policyChange) notes(n matrix.Network, verb string) string {
 	empty, _ := n.Empty() // The plugin has already parsed the policy, so Empty cannot fail.
-	return emptyGroupsNote(empty) + c.openedNote(verb) + c.egressPolicyNote(verb) + engineEgressNote(n) + ingressNote(n)
+	return emptyGroupsNote(empty) + c.containerNotes + c.openedNote(verb) + c.egressPolicyNote(verb) + engineEgressNote(n) + ingressNote(n)
 }
 
 // openedNote returns a note if the old policy was closed and the new policy is open, because it lacks the line

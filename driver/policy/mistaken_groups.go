@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/input"
 )
 
 // Any word that is no keyword is a group, so a rule with another firewall's keyword, or with the name of a site, matches
@@ -47,6 +49,16 @@ func (p Policy) CheckGroupNames() error {
 		}
 	}
 	return nil
+}
+
+// IsPlainGroup reports whether every rule of a new policy can have a word as a group.
+func IsPlainGroup(word string) bool {
+	return CanAllow(word) && ambiguousSynonyms[word] == "" && !siteName.MatchString(word)
+}
+
+// CanAllow reports whether the allow rules of a new policy can have a word as a group.
+func CanAllow(word string) bool {
+	return checkGroup(word) == nil && synonyms[word] == "" && !input.LooksLikeAddress(word) && !input.IsRange(word)
 }
 
 func (r Rule) checkDenyGroups() error {

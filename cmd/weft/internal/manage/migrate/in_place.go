@@ -26,7 +26,7 @@ func (f userFile) changes() bool { return f.planned != f.text }
 // marked reports whether the file has lines of weft.
 func (f userFile) marked() bool { return composefile.Migrate.Revert(f.text) != f.text }
 
-// LayoutError says that --in-place cannot edit a project safely.
+// LayoutError says that weft cannot edit the files of a project safely.
 type LayoutError struct {
 	error
 	ByHand []string // ByHand has the lines to paste, and what to do with them.
@@ -135,18 +135,23 @@ func (p *Plan) isUnused(s composefile.Setting) bool {
 }
 
 // distribute plans each file's share of the settings.
-func (p *Plan) distribute(settings []composefile.Setting) (err error) {
+func (p *Plan) distribute(settings []composefile.Setting) error {
 	shares := make([][]composefile.Setting, len(p.userFiles))
 	for _, s := range settings {
 		for _, i := range p.filesFor(s.Path) {
 			shares[i] = append(shares[i], s)
 		}
 	}
+	return p.planShares(composefile.Migrate, shares)
+}
+
+// planShares plans to write each share of settings into the user's file with the same index.
+func (p *Plan) planShares(author composefile.Author, shares [][]composefile.Setting) (err error) {
 	for i, f := range p.userFiles {
 		if len(shares[i]) == 0 {
 			continue
 		}
-		p.userFiles[i].planned, err = composefile.Migrate.Set(f.text, shares[i])
+		p.userFiles[i].planned, err = author.Set(f.text, shares[i])
 		if err != nil {
 			return fmt.Errorf("%s: %w", f.path, err)
 		}
@@ -172,6 +177,20 @@ func (p *Plan) filesFor(path []any) []int {
 		}
 	}
 	return slices.Compact(append(defining[:1], p.filesWith(path)...))
+}
+
+// fileForEndpoint returns the index of the file for a setting of a service on a network: the last that has the setting,
+// or else the first that has most of its path.
+func (p *Plan) fileForEndpoint(path []any) int {
+	if files := p.filesWith(path); len(files) > 0 {
+		return files[len(files)-1]
+	}
+	for depth := len(path) - 1; depth > 0; depth-- {
+		if files := p.filesWith(path[:depth]); len(files) > 0 {
+			return files[0]
+		}
+	}
+	return 0
 }
 
 func (p *Plan) filesWith(path []any) (indexes []int) {

@@ -30,7 +30,7 @@ func (pin *PinPlan) planEdits(ctx context.Context) error {
 	}
 	var pinned, unpinned []string
 	for i, f := range p.userFiles {
-		share := slices.DeleteFunc(slices.Clone(settings), func(s composefile.Setting) bool { return pin.fileFor(s.Path) != i })
+		share := slices.DeleteFunc(slices.Clone(settings), func(s composefile.Setting) bool { return p.fileForEndpoint(s.Path) != i })
 		with, without, err := withAndWithout(f.text, share)
 		if err != nil {
 			return pin.byHand(fmt.Errorf("%s cannot be edited safely: %w", f.path, err))
@@ -67,19 +67,6 @@ func withAndWithout(text string, settings []composefile.Setting) (with, without 
 	with, errSet := composefile.Pin.Set(text, settings)
 	without, errRevert := composefile.Pin.RevertOnly(text, settings)
 	return with, without, cmp.Or(errSet, errRevert)
-}
-
-// fileFor returns the index of the file for an address: the last that has one, or else the first that has most of its path.
-func (pin *PinPlan) fileFor(path []any) int {
-	if files := pin.plan.filesWith(path); len(files) > 0 {
-		return files[len(files)-1]
-	}
-	for depth := len(path) - 1; depth > 0; depth-- {
-		if files := pin.plan.filesWith(path[:depth]); len(files) > 0 {
-			return files[0]
-		}
-	}
-	return 0
 }
 
 // checkTexts has Compose confirm that two versions of the files differ by the settings, and by nothing else.

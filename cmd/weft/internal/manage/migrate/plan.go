@@ -5,6 +5,7 @@
 // other network. Package netmove moves a network that no project owns.
 //
 // Entry points: NewPlan, Plan.Describe, Plan.Run. NewPinPlan edits and recreates services for weft address pin.
+// NewGroupPlan gives services their groups for weft policy groups.
 package migrate
 
 import (
