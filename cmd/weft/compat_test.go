@@ -143,7 +143,8 @@ func TestCompatibleMetricsKeepReleasedNamesAndLabels(t *testing.T) {
 			each(h.Endpoints[0].Link, datapath.Traffic{})
 			return nil
 		}),
-		Restarts: func() map[string]int { return map[string]int{"repair": 1} },
+		Restarts:           func() map[string]int { return map[string]int{"repair": 1} },
+		RefusedConnections: func() map[string]uint64 { return map[string]uint64{h.Networks[0].ID: 1} },
 	})
 	m.Call("NetworkDriver.Join", time.Second, nil)
 	m.Call("NetworkDriver.Join", time.Second, errReported)

@@ -192,9 +192,9 @@ func metricsURLs(value string, plugin *engine.Managed) string {
 		reach = ", also at every address of this host"
 	}
 	text := fmt.Sprintf("Web page and metrics%s:\n  %s\n  %[2]s/metrics\n", reach, base)
-	if !addr.Addr().IsLoopback() {
-		state := pluginStateDir(plugin)
-		text += "The page asks for the token in " + filepath.Join(state, page.TokenFile) + "\n"
+	token := filepath.Join(pluginStateDir(plugin), page.TokenFile)
+	if addr.Addr().IsLoopback() {
+		return text + "To show connections, the page asks for the token in " + token + "\n"
 	}
-	return text
+	return text + "The page asks for the token in " + token + "\n"
 }

@@ -9,10 +9,11 @@ import (
 
 func TestMetricsSettingYieldsURLs(t *testing.T) {
 	const token = "The page asks for the token in /p/propagated-mount/page-token\n"
+	const localToken = "To show connections, the page asks for the token in /p/propagated-mount/page-token\n"
 	plugin := &engine.Managed{Dir: "/p"}
 	for value, want := range map[string]string{
-		":9793":            "only:\n  http://127.0.0.1:9793\n  http://127.0.0.1:9793/metrics\n",
-		" 9793 ":           "http://127.0.0.1:9793/metrics\n",
+		":9793":            "only:\n  http://127.0.0.1:9793\n  http://127.0.0.1:9793/metrics\n" + localToken,
+		" 9793 ":           "http://127.0.0.1:9793/metrics\n" + localToken,
 		"0.0.0.0:793":      "http://localhost:793/metrics\n" + token,
 		"[2001:db8::1]:80": "http://[2001:db8::1]:80/metrics\n" + token,
 	} {

@@ -8,6 +8,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/daemon/page"
 	"github.com/weftnet/weft/cmd/weft/internal/daemon/web"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/driver/policy/connections"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
@@ -29,21 +30,18 @@ func (d *daemon) serveWeb(ctx context.Context) {
 	name, err := os.Hostname()
 	s := web.New(addr, name)
 	s.Handle("/metrics", d.metrics)
-	c := page.Config{Watch: d.metrics.Watch, Reports: d.reports, Name: name}
-	if err != nil {
-		c.Name, err = "this host", nil
-	}
-	if hasEngineSocket() {
-		c.Docker = engine.NewInventoryCache(engineSocket).Get
-	}
-	if !addr.Addr().IsLoopback() {
-		c.Token, err = page.Token(d.settings.state)
+	c := page.Config{
+		Watch: d.metrics.Watch, Docker: d.metrics.Docker, Reports: d.reports, Connections: d.recordedConnections,
+		Name: name, OpenTopology: addr.Addr().IsLoopback(),
 	}
 	if err != nil {
-		d.log.WithError(err).Error("there are metrics, but no page")
-	} else {
-		s.Handle("/", page.New(c))
+		c.Name = "this host"
 	}
+	c.Token, err = page.Token(d.settings.state)
+	if err != nil {
+		d.log.WithError(err).Error("the page refuses all that needs its token")
+	}
+	s.Handle("/", page.New(c))
 	d.loops.Go(ctx, metricsLoop, s.Run)
 }
 
@@ -52,7 +50,33 @@ func (d *daemon) newMetrics() *metrics.Metrics {
 	if d.settings.metrics == "" {
 		return nil
 	}
-	return metrics.New(metrics.Config{Watch: hoststatus.NewWatch(d.host, d.traffic), Restarts: func() map[string]int { return d.loops.Restarts() }})
+	c := metrics.Config{
+		Watch:              hoststatus.NewWatch(d.host, d.traffic),
+		Restarts:           func() map[string]int { return d.loops.Restarts() },
+		RefusedConnections: d.refusedConnections,
+	}
+	if hasEngineSocket() {
+		c.Docker = engine.NewInventoryCache(engineSocket).Get
+	}
+	return metrics.New(c)
+}
+
+// recordedConnections returns the connections that the networks have recorded.
+func (d *daemon) recordedConnections(ctx context.Context) ([]connections.Network, error) {
+	p, err := d.recoveredComponents()
+	if err != nil {
+		return nil, err
+	}
+	return p.driver.Connections(ctx)
+}
+
+// refusedConnections returns how many attempts each network's policy has refused. Before recovery, there are none.
+func (d *daemon) refusedConnections() map[string]uint64 {
+	p, err := d.recoveredComponents()
+	if err != nil {
+		return nil
+	}
+	return p.driver.RefusedConnections()
 }
 
 // reports returns what the hosts of the cluster advertise.

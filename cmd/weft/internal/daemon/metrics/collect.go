@@ -57,6 +57,27 @@ func egressRefused(enc *encoder, h hoststatus.Host) {
 	}
 }
 
+// policyRefused writes the refusal counts of networks that record connections. It has no labels for clients, servers
+// or ports, because the metrics need no token.
+func policyRefused(enc *encoder, list []status.Network, refused map[string]uint64) {
+	enc.metric("weft_policy_refused_total", counter, "Attempts to connect that the policy of each network refused; a lower bound.")
+	for _, n := range list {
+		if total, ok := refused[n.ID]; ok {
+			enc.add(float64(total), "network", terminal.Short(n.ID))
+		}
+	}
+}
+
+// networkNames writes the name of each network. Only this metric has it, so that no counter starts a new series when
+// the engine begins to answer.
+func networkNames(enc *encoder, list []status.Network, docker map[string]string) {
+	enc.metric("weft_network_info", gauge, "Always 1; name is each network's name in Docker, or else its mode and subnet.")
+	titles := hoststatus.NetworkTitles(list, docker)
+	for _, n := range list {
+		enc.add(1, "network", terminal.Short(n.ID), "name", titles[n.ID])
+	}
+}
+
 // findings writes the number of findings for each code that occurs.
 func findings(enc *encoder, list []health.Finding) {
 	enc.metric("weft_findings", gauge, "What is wrong now, by its code in weft status.")

@@ -1,7 +1,7 @@
 // Package metrics exports the plugin's metrics to Prometheus.
 //
 // It owns the metric names, their labels, and the limit on series. The values come from `weft status`, link
-// counters, and the calls reported to [Metrics.Call].
+// counters, the driver's count of refusals, Docker's names of networks, and the calls reported to [Metrics.Call].
 //
 // Locking: mu is held while rendering the text that several clients share. knownMu guards only the call names.
 //

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"github.com/prometheus/common/expfmt"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/internal/listing"
 )
 
 // Config holds the sources of the metrics.
@@ -20,6 +22,10 @@ type Config struct {
 	Watch *hoststatus.Watch
 	// Restarts returns how often each background task was started again.
 	Restarts func() map[string]int
+	// RefusedConnections returns how many attempts the policy has refused, by network ID.
+	RefusedConnections func() map[string]uint64
+	// Docker returns the engine's networks and containers. It is nil without the engine's socket.
+	Docker func(context.Context) listing.Inventory
 }
 
 // Metrics serves Prometheus scrapes.
@@ -67,9 +73,13 @@ func (m *Metrics) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", string(expfmt.NewFormat(expfmt.TypeTextPlain)))
-	text, err := m.cachedText(l)
+	var docker listing.Inventory
+	if m.Docker != nil {
+		docker = m.Docker(r.Context())
+	}
+	text, err := m.cachedText(l, docker)
 	if err == nil && text == nil {
-		err = m.write(w, l)
+		err = m.write(w, l, docker)
 	}
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
@@ -80,7 +90,7 @@ func (m *Metrics) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // cachedText returns nil for the first scrape of a snapshot, and a cached text for later ones. The first scrape
 // streams its text instead, because buffering would double the garbage.
-func (m *Metrics) cachedText(l *hoststatus.Snapshot) ([]byte, error) {
+func (m *Metrics) cachedText(l *hoststatus.Snapshot, docker listing.Inventory) ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.last != l {
@@ -89,7 +99,7 @@ func (m *Metrics) cachedText(l *hoststatus.Snapshot) ([]byte, error) {
 	}
 	if m.text == nil {
 		var b bytes.Buffer
-		if err := m.write(&b, l); err != nil {
+		if err := m.write(&b, l, docker); err != nil {
 			return nil, err
 		}
 		m.text = b.Bytes()
@@ -98,7 +108,7 @@ func (m *Metrics) cachedText(l *hoststatus.Snapshot) ([]byte, error) {
 }
 
 // write writes all metrics. After an error, it has written nothing.
-func (m *Metrics) write(w io.Writer, l *hoststatus.Snapshot) error {
+func (m *Metrics) write(w io.Writer, l *hoststatus.Snapshot, docker listing.Inventory) error {
 	families, err := m.registry.Gather()
 	if err != nil {
 		return fmt.Errorf("metrics of the process: %w", err)
@@ -111,6 +121,8 @@ func (m *Metrics) write(w io.Writer, l *hoststatus.Snapshot) error {
 	}
 	enc := newEncoder(w)
 	write(enc, l)
+	networkNames(enc, l.Networks, docker.Networks)
+	policyRefused(enc, l.Networks, m.RefusedConnections())
 	restarts(enc, m.Restarts())
 	if enc.end() == nil { // an error means that the client has disconnected
 		_, _ = own.WriteTo(w)

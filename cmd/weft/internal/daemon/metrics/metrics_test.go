@@ -19,6 +19,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
@@ -58,6 +59,8 @@ func value(t *testing.T, all map[string]*dto.MetricFamily, name string, labels .
 	t.Errorf("no %s%q", name, labels)
 	return -1
 }
+
+func noRefusals() map[string]uint64 { return nil }
 
 func example() hoststatus.Host {
 	h := hoststatus.Empty()
@@ -102,6 +105,12 @@ func TestMetricsReflectStatusAndTraffic(t *testing.T) {
 			return nil
 		}),
 		Restarts: func() map[string]int { return map[string]int{"repair": 3} },
+		RefusedConnections: func() map[string]uint64 {
+			return map[string]uint64{"aaaaaaaaaaaaaaaa": 7, "bbbbbbbbbbbbbbbb": 0, "removed": 1}
+		},
+		Docker: func(context.Context) listing.Inventory {
+			return listing.Inventory{Networks: map[string]string{"aaaaaaaaaaaaaaaa": "shop"}}
+		},
 	})
 	m.Call("NetworkDriver.Join", time.Second, nil)
 	all := read(t, m)
@@ -117,6 +126,10 @@ func TestMetricsReflectStatusAndTraffic(t *testing.T) {
 		{"weft_network_transmit_packets_total", []string{"network=aaaaaaaaaaaa"}, 201},
 		{"weft_network_receive_bytes_total", []string{"network=bbbbbbbbbbbb"}, 400}, // an overlay network is counted at its tunnel
 		{"weft_network_transmit_bytes_total", []string{"network=cccccccccccc"}, 503},
+		{"weft_network_info", []string{"network=aaaaaaaaaaaa", "name=shop"}, 1},
+		{"weft_network_info", []string{"network=cccccccccccc", "name=macvlan on eth0"}, 1},
+		{"weft_policy_refused_total", []string{"network=aaaaaaaaaaaa"}, 7},
+		{"weft_policy_refused_total", []string{"network=bbbbbbbbbbbb"}, 0},
 		{"weft_endpoints", []string{"state=lost"}, 1},
 		{"weft_pool_addresses_free", []string{"pool=10.0.0.0/24"}, 250},
 		{"weft_pool_addresses_free", []string{"pool=10.1.0.0/24"}, 200},
@@ -139,6 +152,9 @@ func TestMetricsReflectStatusAndTraffic(t *testing.T) {
 	if n := len(all["weft_endpoint_receive_bytes_total"].GetMetric()); n != 1 {
 		t.Errorf("%d endpoints have traffic, but one link is in its container", n)
 	}
+	if n := len(all["weft_policy_refused_total"].GetMetric()); n != 2 {
+		t.Errorf("%d networks count refusals, but two of them record", n)
+	}
 	if n := all["weft_call_duration_seconds"].GetMetric()[0].GetHistogram().GetSampleCount(); n != 1 {
 		t.Errorf("%d calls", n)
 	}
@@ -151,8 +167,9 @@ func TestScrapesOfOneSnapshotShareTheirText(t *testing.T) {
 		made := 0
 		host := func(context.Context) (hoststatus.Host, error) { return example(), nil }
 		m := New(Config{
-			Watch:    hoststatus.NewWatch(host, func(func(string, datapath.Traffic)) error { return nil }),
-			Restarts: func() map[string]int { made++; return map[string]int{"repair": 3} },
+			Watch:              hoststatus.NewWatch(host, func(func(string, datapath.Traffic)) error { return nil }),
+			Restarts:           func() map[string]int { made++; return map[string]int{"repair": 3} },
+			RefusedConnections: noRefusals,
 		})
 		for range 20 {
 			if got := value(t, read(t, m), "weft_task_restarts_total", "task=repair"); got != 3 {
@@ -179,7 +196,8 @@ func TestEndpointAndCallSeriesAreLimited(t *testing.T) {
 			}
 			return nil
 		}),
-		Restarts: func() map[string]int { return nil },
+		Restarts:           func() map[string]int { return nil },
+		RefusedConnections: noRefusals,
 	})
 	for i := range 10 * maxCallNames {
 		m.Call(fmt.Sprint("call", i), time.Second, errors.ErrUnsupported)

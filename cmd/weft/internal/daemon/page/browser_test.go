@@ -18,7 +18,7 @@ func (b *browser) open(c Config, fragment string) {
 		srv.Close()
 	})
 	b.call("Page.navigate", map[string]any{"url": srv.URL + "/" + fragment}, nil)
-	if c.Token == "" || fragment != "" {
+	if c.OpenTopology || fragment != "" {
 		b.wait("document.querySelector('#time')?.max >= 1")
 	}
 }
@@ -76,6 +76,8 @@ func TestPageWorksInChromium(t *testing.T) {
 	b := browse(t)
 	for name, use := range map[string]func(*browser){
 		"use": use, "markup": useMarkup, "token": useToken, "big": useBig, "sizes": useSizes, "search": useSearch, "lan": useLAN,
+		"connections": useConnections, "connections scan": useScan, "connections sweep": useSweep,
+		"connections token": useConnectionsToken, "connections markup": useConnectionsMarkup,
 	} {
 		t.Run(name, func(t *testing.T) {
 			b.t, b.consoleErrors = t, nil
@@ -174,7 +176,7 @@ func useMarkup(b *browser) {
 
 func useToken(b *browser) {
 	c := shop().config()
-	c.Token = "0123456789abcdef"
+	c.OpenTopology = false
 	b.open(c, "")
 	b.wait("document.querySelector('#login')?.hidden === false")
 	b.shot("token")

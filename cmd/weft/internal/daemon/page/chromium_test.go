@@ -48,9 +48,12 @@ func browse(t *testing.T) *browser {
 		}
 	}
 	home := t.TempDir()
-	c := exec.Command(program, "--headless=new", "--no-sandbox", "--remote-debugging-pipe", "--disable-gpu", "--hide-scrollbars",
+	c := exec.Command(program, "--headless=new", "--disable-quic", "--remote-debugging-pipe", "--disable-gpu", "--hide-scrollbars",
 		"--disable-background-networking", "--disable-component-update", "--no-first-run", "--disable-extensions", "--disable-sync",
 		"--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--user-data-dir="+home, "about:blank")
+	if os.Geteuid() == 0 {
+		c.Args = append(c.Args, "--no-sandbox") // Chromium refuses to run as root with its sandbox.
+	}
 	c.Env = []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")} // hide the user's settings and the desktop's D-Bus from the browser
 	c.ExtraFiles = []*os.File{ends[0], ends[3]}
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/driver/policy/connections"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
@@ -19,16 +20,21 @@ import (
 // site is a cluster as this host sees it.
 type site struct {
 	hoststatus.Host
-	reports []cluster.Report
-	docker  listing.Inventory
-	began   time.Time
-	rates   map[string]counters // the traffic per second, by endpoint ID
+	reports  []cluster.Report
+	docker   listing.Inventory
+	recorded []connections.Network
+	began    time.Time
+	rates    map[string]counters // the traffic per second, by endpoint ID
 }
 
+// config returns the page of a host that serves only itself, and lacks Docker's socket.
 func (s *site) config() Config {
 	return Config{
-		Name:    "alpha",
-		Reports: func() []cluster.Report { return s.reports },
+		Name:         "alpha",
+		Token:        testToken,
+		OpenTopology: true,
+		Connections:  func(context.Context) ([]connections.Network, error) { return s.recorded, nil },
+		Reports:      func() []cluster.Report { return s.reports },
 		Watch: hoststatus.NewWatch(func(context.Context) (hoststatus.Host, error) { return s.Host, nil }, func(each func(string, datapath.Traffic)) error {
 			t := time.Since(s.began).Seconds()
 			for _, e := range s.Endpoints {
@@ -42,6 +48,12 @@ func (s *site) config() Config {
 			return nil
 		}),
 	}
+}
+
+func (s *site) configWithSocket() Config {
+	c := s.config()
+	c.Docker = func(context.Context) listing.Inventory { return s.docker }
+	return c
 }
 
 var created = time.Date(2026, 12, 1, 9, 0, 0, 0, time.UTC)

@@ -9,7 +9,6 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/listing"
-	"github.com/weftnet/weft/internal/terminal"
 )
 
 // withNames returns a copy of a status with Docker's names. The original is shared with the metrics.
@@ -18,25 +17,6 @@ func withNames(h hoststatus.Host, docker listing.Inventory) hoststatus.Host {
 	h.Endpoints = slices.Clone(h.Endpoints)
 	h.SetNames(docker.Networks, docker.ContainerNames())
 	return h
-}
-
-// networkName returns Docker's name for a network, or else its mode and subnet. It adds the ID if those are ambiguous.
-func networkName(n status.Network, all []status.Network) string {
-	if n.Name != "" {
-		return n.Name
-	}
-	name := modeAndSubnet(n)
-	if slices.ContainsFunc(all, func(o status.Network) bool { return o.ID != n.ID && modeAndSubnet(o) == name }) {
-		return name + " (" + terminal.Short(n.ID) + ")"
-	}
-	return name
-}
-
-func modeAndSubnet(n status.Network) string {
-	if len(n.Subnets) == 0 {
-		return n.Mode + " on " + n.Link
-	}
-	return n.Mode + " " + hoststatus.PoolName(n.Subnets[0].Pool.String(), n.Tenant())
 }
 
 func containersByEndpoint(docker listing.Inventory) map[string]listing.Summary {

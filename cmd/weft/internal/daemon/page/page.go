@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/driver/policy/connections"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/listing"
 )
@@ -28,8 +29,12 @@ type Config struct {
 	Name    string // this host's name
 	// Docker returns the engine's networks and containers. It is nil without the engine's socket.
 	Docker func(context.Context) listing.Inventory
-	// Token is the bearer token that a browser must send. If it is empty, only the web server restricts access.
+	// Connections returns the recorded connections of all networks. The page modifies the result.
+	Connections func(context.Context) ([]connections.Network, error)
+	// Token is the bearer token that a browser must send. If it is empty, no token is right.
 	Token string
+	// OpenTopology serves the topology and the traffic without the token. The connections always need it.
+	OpenTopology bool
 }
 
 // counters are the traffic totals of one endpoint, from the container's point of view.
@@ -41,7 +46,7 @@ type counters struct {
 	Dropped         uint64 `json:"dropped"` // the number of dropped packets, in both directions
 }
 
-const maxWaiting = 32 // the limit on concurrent requests for /data
+const maxWaiting = 32 // the limit on concurrent requests for /data and /connections
 
 // contentSecurityPolicy lets the page load its own files and nothing else; no text can become markup or code.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; " +
@@ -61,6 +66,8 @@ type page struct {
 
 	mu   sync.Mutex // mu guards the field last
 	last encoded
+
+	lastConnections connectionsCache
 }
 
 // encoded is the JSON response for a snapshot. The topology is separate, because it may be large and few requests
@@ -84,7 +91,12 @@ func New(c Config) http.Handler {
 		mux.Handle("/"+f.Name(), file(f.Name()))
 	}
 	mux.Handle("/{$}", file("index.html"))
-	mux.HandleFunc("/data", p.data)
+	data := p.limited(p.data)
+	if !c.OpenTopology {
+		data = p.withToken(data)
+	}
+	mux.Handle("/data", data)
+	mux.Handle("/connections", p.withToken(p.limited(p.connections)))
 	return withSecurityHeaders(mux)
 }
 
@@ -121,23 +133,36 @@ func withSecurityHeaders(next http.Handler) http.Handler {
 	})
 }
 
+// withToken refuses requests that lack the token.
+func (p *page) withToken(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		got, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+		if p.Token == "" || subtle.ConstantTimeCompare([]byte(got), []byte(p.Token)) != 1 {
+			w.Header().Set("WWW-Authenticate", "Bearer")
+			http.Error(w, "token: missing or wrong; enter the one in the file page-token of weft's state directory", http.StatusUnauthorized)
+			return
+		}
+		next(w, r)
+	}
+}
+
+// limited bounds the number of requests that wait for data, and keeps the responses out of the browser's cache.
+func (p *page) limited(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		select {
+		case p.waiting <- struct{}{}:
+			defer func() { <-p.waiting }()
+			next(w, r)
+		default:
+			w.Header().Set("Retry-After", "2")
+			http.Error(w, fmt.Sprintf("page: %d requests are waiting; try again", maxWaiting), http.StatusServiceUnavailable)
+		}
+	}
+}
+
 // data serves the traffic counters. It also serves the topology, unless the browser already has the current revision.
 func (p *page) data(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Cache-Control", "no-store")
-	got, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
-	if p.Token != "" && subtle.ConstantTimeCompare([]byte(got), []byte(p.Token)) != 1 {
-		w.Header().Set("WWW-Authenticate", "Bearer")
-		http.Error(w, "token: missing or wrong; enter the one in the file page-token of weft's state directory", http.StatusUnauthorized)
-		return
-	}
-	select {
-	case p.waiting <- struct{}{}:
-		defer func() { <-p.waiting }()
-	default:
-		w.Header().Set("Retry-After", "2")
-		http.Error(w, fmt.Sprintf("page: %d requests are waiting; try again", maxWaiting), http.StatusServiceUnavailable)
-		return
-	}
 	l, err := p.Watch.Snapshot(r.Context())
 	var e encoded
 	if err == nil {
@@ -174,10 +199,7 @@ type tunnel struct {
 
 // encode returns the reply for a snapshot, and caches it.
 func (p *page) encode(ctx context.Context, l *hoststatus.Snapshot) (encoded, error) {
-	var docker listing.Inventory
-	if p.Docker != nil {
-		docker = p.Docker(ctx)
-	}
+	docker := p.inventory(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.last.snapshot == l {
@@ -195,6 +217,14 @@ func (p *page) encode(ctx context.Context, l *hoststatus.Snapshot) (encoded, err
 	}
 	p.last = e
 	return e, nil
+}
+
+// inventory returns the engine's networks and containers, or none without its socket.
+func (p *page) inventory(ctx context.Context) listing.Inventory {
+	if p.Docker == nil {
+		return listing.Inventory{}
+	}
+	return p.Docker(ctx)
 }
 
 // trafficResponse returns the response without its topology.

@@ -40,7 +40,7 @@ func TestDataNeedsTokenButStaticFilesDoNot(t *testing.T) {
 	const me, wire, other = "127.0.0.1:9100", "192.168.1.11:9100", "192.168.1.50:40000"
 	c := shop().config()
 	open := New(c)
-	c.Token = "0123456789abcdef"
+	c.OpenTopology = false
 	shut := New(c)
 	for name, tt := range map[string]struct {
 		h                     http.Handler

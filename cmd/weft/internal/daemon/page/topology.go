@@ -116,6 +116,7 @@ type pictureBuilder struct {
 	vnis        map[string]uint32                // their VNIs, by network ID
 	containers  map[string]listing.Summary       // what Docker says of local containers, by endpoint ID
 	links       map[string]string                // the interfaces of this host's networks, by network ID
+	titles      map[string]string                // what the page calls those networks, by network ID
 	leases      leaseIndex
 	peers       map[string]*remote
 }
@@ -128,6 +129,7 @@ func draw(name string, h hoststatus.Host, reports []cluster.Report, docker listi
 	p.overlays = map[uint32]status.Network{}
 	p.vnis = map[string]uint32{}
 	p.links = map[string]string{}
+	p.titles = hoststatus.NetworkTitles(h.Networks, docker.Networks)
 	p.leases = indexLeases(h.Pools)
 	p.containers = containersByEndpoint(docker)
 	p.Version, p.Phase = h.Version, h.Phase
@@ -194,7 +196,7 @@ func (p *pictureBuilder) network(n status.Network, h hoststatus.Host) {
 		}
 	}
 	p.links[n.ID] = n.Link
-	v.Name = text(networkName(n, h.Networks))
+	v.Name = text(p.titles[n.ID])
 	v.Subnets = text(hoststatus.PoolName(strings.Join(pools, ", "), n.Tenant()))
 	v.Egress = text(egressLabel(n, h.Endpoints))
 	switch {

@@ -149,7 +149,13 @@ func hostile() *site {
 
 func TestTopologyHasNoTerminalControlCharacters(t *testing.T) {
 	s := hostile()
-	b, err := json.Marshal(draw(evil, s.Host, s.reports, s.docker))
+	checkPrintable(t, draw(evil, s.Host, s.reports, s.docker))
+}
+
+// checkPrintable fails the test unless the JSON form of a value has hostile texts, and none that controls a terminal.
+func checkPrintable(t *testing.T, value any) {
+	t.Helper()
+	b, err := json.Marshal(value)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,8 +1,9 @@
 // The page: asks weft every two seconds, keeps the last ten minutes, and shows one moment of them.
+import {Connections} from '/connections.js';
 import {Graph, sum} from '/graph.js';
 import {details, summary} from '/panel.js';
 import {Table} from '/table.js';
-import {bits, count, time} from '/text.js';
+import {bits, count, matches, time} from '/text.js';
 
 const pause = 2000, most = 300;
 const $ = id => document.getElementById(id);
@@ -13,6 +14,8 @@ let viewChosen = false;
 
 const graph = new Graph($('graph'), select);
 const tables = [...$('list').children].map(table => new Table(table, select));
+const connections = new Connections();
+const showsConnections = () => !$('connections').hidden;
 
 // ---- data
 
@@ -23,23 +26,47 @@ if (location.hash.startsWith('#token=')) {
   history.replaceState(null, '', '/'); // out of sight, and out of the history
 }
 
+let asking = Promise.resolve(), timer;
+let answered; // the time of the last moment for which all requests succeeded
+
+// askSoon asks after the request in progress, if there is one.
+function askSoon() {
+  asking = asking.then(ask);
+}
+
 async function ask() {
+  clearTimeout(timer);
   const last = moments.at(-1);
   try {
-    const r = await fetch('/data?have=' + (last?.revision ?? ''), {
-      headers: token ? {Authorization: 'Bearer ' + token} : {}, signal: AbortSignal.timeout(15000),
-    });
-    $('login').hidden = r.status !== 401;
-    document.body.classList.toggle('closed', r.status === 401);
-    if (r.status === 401) return say(token ? 'This token is wrong.' : '');
-    if (!r.ok) throw new Error(await r.text());
-    keep(await r.json(), last);
+    const data = await get('/data?have=' + (last?.revision ?? ''));
+    document.body.classList.toggle('closed', !data);
+    if (!data) return askForToken();
+    keep(data, last);
+    if (showsConnections()) {
+      connections.recordings = await get('/connections');
+      if (!connections.recordings) return askForToken();
+    }
+    answered = moments.at(-1).at;
+    $('login').hidden = true;
     say(moments.at(-1).error);
     draw();
   } catch (e) {
-    say(`weft does not answer: ${e.message}` + (last ? `. This is how it was at ${time(last.at)}.` : ''));
+    say(`weft does not answer: ${e.message}` + (answered ? `. This is how it was at ${time(answered)}.` : ''));
   }
-  setTimeout(ask, moments.length > 1 ? pause : pause / 2);
+  timer = setTimeout(askSoon, moments.length > 1 ? pause : pause / 2);
+}
+
+// get returns the JSON at a path, or null if the token is missing or wrong.
+async function get(path) {
+  const r = await fetch(path, {headers: token ? {Authorization: 'Bearer ' + token} : {}, signal: AbortSignal.timeout(15000)});
+  if (r.status === 401) return null;
+  if (!r.ok) throw new Error(await r.text());
+  return r.json();
+}
+
+function askForToken() {
+  $('login').hidden = false;
+  say(token ? 'This token is wrong.' : '');
 }
 
 // keep adds a moment. Those with the same picture share it, so that ten minutes take little memory.
@@ -90,6 +117,11 @@ function draw() {
     count(picture.endpoints.length, 'endpoint'), picture.leftOut && `${picture.leftOut} not shown`,
     total && bits(total.received + total.sent), m.unmeasured.has('here') && 'LAN traffic not measured',
   ].filter(Boolean).join(' · ');
+  if (showsConnections()) {
+    const hits = connections.draw(moments.at(-1).picture, searchWords());
+    $('matches').textContent = found ? hits : '';
+    return;
+  }
   $('matches').textContent = found ? found.hits : '';
   describe(m);
   timeline(m);
@@ -105,6 +137,14 @@ function chooseView(asTable) {
   $('all').hidden = asTable;
   $('view').textContent = asTable ? 'Picture' : 'Table';
   draw();
+}
+
+function toggleConnections() {
+  const show = !showsConnections();
+  $('connections').hidden = !show;
+  $('topology').hidden = show;
+  $('show-connections').textContent = show ? 'Topology' : 'Connections';
+  askSoon();
 }
 
 // describe renews the panel, but not under the hands of whoever uses it.
@@ -136,19 +176,16 @@ function select(id, act) {
   else $('list').querySelector('[aria-selected=true]')?.scrollIntoView({block: 'nearest'});
 }
 
-// IDs, MAC addresses and IPv6 addresses contain short words such as "db" by chance.
-const hexadecimal = /[0-9a-f]{9,}|([0-9a-f]{0,4}:){2,}[0-9a-f]*/g, shortWord = /^\w{1,3}$/;
+const searchWords = () => $('search').value.trim().toLowerCase().split(/\s+/).filter(Boolean);
 
 // search returns the items that match what is typed, and those that lead to them.
 function search(picture) {
-  const words = $('search').value.trim().toLowerCase().split(/\s+/).filter(Boolean);
+  const words = searchWords();
   if (!words.length) return null;
   const items = new Set();
   let hits = 0;
   for (const i of [...picture.endpoints, ...picture.networks, ...picture.hosts]) {
-    const text = [i.name, i.id, i.state, i.mode, i.mac, ...i.addresses ?? [], ...i.facts.map(f => f[1])].join(' ').toLowerCase();
-    const plain = [i.name, text.replace(hexadecimal, ' ')].join(' ').toLowerCase();
-    if (!words.every(w => (shortWord.test(w) ? plain : text).includes(w))) continue;
+    if (!matches(words, [i.name], [i.id, i.state, i.mode, i.mac, ...i.addresses ?? [], ...i.facts.map(f => f[1])])) continue;
     items.add(i.id);
     hits++;
   }
@@ -192,8 +229,9 @@ $('live').addEventListener('click', () => { shown = -1; draw(); });
 $('search').addEventListener('input', draw);
 $('search').addEventListener('keydown', e => {
   const m = moments.at(shown), first = e.key === 'Enter' && m && search(m.picture)?.items.values().next().value;
-  if (first) select(first, true);
+  if (first && !showsConnections()) select(first, true);
 });
+$('show-connections').addEventListener('click', toggleConnections);
 $('view').addEventListener('click', () => chooseView($('list').hidden));
 $('all').addEventListener('click', () => {
   graph.open = graph.open === true ? new Set() : true;
@@ -208,11 +246,12 @@ $('login').addEventListener('submit', e => {
   e.preventDefault();
   token = $('token').value.trim();
   sessionStorage.setItem('token', token);
-  ask();
+  askSoon();
 });
 document.addEventListener('keydown', e => {
   if (e.key === 'Escape') {
     $('search').value = '';
+    connections.selected = '';
     select('', false);
   } else if (e.key === '/' && !e.target.matches('input, select')) {
     $('search').focus();
@@ -235,4 +274,4 @@ $('theme').addEventListener('click', () => {
 dark.addEventListener('change', theme);
 
 theme();
-ask();
+askSoon();

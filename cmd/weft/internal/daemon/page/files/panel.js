@@ -1,5 +1,5 @@
 // What is known of one part of the picture, or all that is wrong.
-import {bits, clip, count, leaseTime, name, node} from '/text.js';
+import {bits, clip, count, hint, leaseTime, name, node} from '/text.js';
 
 // summary lists the findings, and who drops packets now.
 export function summary(moment, select) {
@@ -18,8 +18,6 @@ export function summary(moment, select) {
     picture.noSocket && hint("To show all names and ports, weft needs Docker's socket, which gives it full control of Docker: ", 'weft install --docker-socket'),
   ].filter(Boolean);
 }
-
-const hint = (text, command) => node('p', {class: 'hint', text}, command && node('code', {text: command}));
 
 // about names the endpoint or network of a finding, which itself may know only the ID.
 function about(picture, f) {

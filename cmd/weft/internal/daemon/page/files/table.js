@@ -1,5 +1,5 @@
 // The same as text: tables of containers, networks and hosts.
-import {bits, leaseTime, name, node} from '/text.js';
+import {bits, leaseTime, name, node, order} from '/text.js';
 
 // A column has a value for each row, by which it sorts, and may format it. Its title is also its class in the style sheet.
 const state = {title: 'State', value: r => r.item.state === 'ok' ? '' : r.item.state};
@@ -25,7 +25,6 @@ const columns = {
     traffic, drops,
   ],
 };
-const order = new Intl.Collator(undefined, {numeric: true}).compare;
 
 function cellText(column, row) {
   const value = column.value(row);

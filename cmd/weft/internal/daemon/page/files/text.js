@@ -27,7 +27,23 @@ export function bits(bytes) {
 
 export const time = at => at.toLocaleTimeString(undefined, {hour12: false});
 
+export const dateAndTime = at => at.toLocaleString(undefined, {dateStyle: 'medium', timeStyle: 'medium', hourCycle: 'h23'});
+
 export const name = item => item.name || item.addresses?.[0] || item.mac;
+
+export const hint = (text, command) => node('p', {class: 'hint', text}, command && node('code', {text: command}));
+
+export const order = new Intl.Collator(undefined, {numeric: true}).compare;
+
+// IDs, MAC addresses and IPv6 addresses contain short words such as "db" by chance.
+const hexadecimal = /[0-9a-f]{9,}|([0-9a-f]{0,4}:){2,}[0-9a-f]*/g, shortWord = /^\w{1,3}$/;
+
+// matches reports whether all words of a search occur in the names or the details of something.
+export function matches(words, names, details) {
+  const text = [...names, ...details].join(' ').toLowerCase();
+  const plain = [...names, text.replace(hexadecimal, ' ')].join(' ').toLowerCase();
+  return words.every(w => (shortWord.test(w) ? plain : text).includes(w));
+}
 
 const minute = 60, hour = 60 * minute, day = 24 * hour;
 
