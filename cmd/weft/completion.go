@@ -67,7 +67,7 @@ func (p program) complete(ctx context.Context, argument, typed string) (values [
 	directive = cobra.ShellCompDirectiveNoFileComp
 	for _, match := range usageWord.FindAllStringSubmatch(argument, -1) {
 		switch word := match[1]; word {
-		case "FILE":
+		case "FILE", "LIST":
 			return nil, cobra.ShellCompDirectiveDefault
 		case "DIRECTORY":
 			return nil, cobra.ShellCompDirectiveFilterDirs

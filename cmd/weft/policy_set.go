@@ -51,8 +51,10 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 		return err
 	}
 	if dryRun {
+		change.containerNotes += p.cutConnectionsNote(ctx, find, n, change.after, "would cut")
 		return p.previewPolicy(ctx, find, change)
 	}
+	change.containerNotes += p.cutConnectionsNote(ctx, find, n, change.after, "cuts")
 	return p.applyPolicy(ctx, find, change)
 }
 
@@ -207,27 +209,34 @@ func (c policyChange) egressPolicyNote(verb string) string {
 
 // readPolicy returns the policy in a file, or an error if it is invalid.
 func (p program) readPolicy(file string) (policy.Policy, error) {
-	from := p.in
-	if file == "-" {
-		file = "standard input"
-	} else {
-		f, err := os.Open(file)
-		if err != nil {
-			return policy.Policy{}, usageError{err}
-		}
-		defer func() { _ = f.Close() }()
-		from = f
-	}
-	b, err := input.ReadAll(from, maxPolicyFileSize)
-	if errors.Is(err, input.TooLargeError{Limit: maxPolicyFileSize}) {
-		return policy.Policy{}, usageErrorf("%s: %v", file, err)
-	}
+	data, name, err := p.readInput(file, maxPolicyFileSize)
 	if err != nil {
-		return policy.Policy{}, fmt.Errorf("%s: %w", file, err)
+		return policy.Policy{}, err
 	}
-	rules, err := policy.ParseFile(b)
+	rules, err := policy.ParseFile(data)
 	if err != nil {
-		return policy.Policy{}, usageErrorf("%s: %v", file, err)
+		return policy.Policy{}, usageErrorf("%s: %v", name, err)
 	}
 	return rules, nil
+}
+
+// readInput reads a file, or the standard input for "-", of at most limit bytes. name is what messages call it.
+func (p program) readInput(file string, limit int64) (data []byte, name string, err error) {
+	from, name := p.in, "standard input"
+	if file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return nil, file, usageError{err}
+		}
+		defer func() { _ = f.Close() }()
+		from, name = f, file
+	}
+	data, err = input.ReadAll(from, limit)
+	if errors.Is(err, input.TooLargeError{Limit: limit}) {
+		return nil, name, usageErrorf("%s: %v", name, err)
+	}
+	if err != nil {
+		return nil, name, fmt.Errorf("%s: %w", name, err)
+	}
+	return data, name, nil
 }

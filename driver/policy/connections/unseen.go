@@ -2,11 +2,14 @@ package connections
 
 import "github.com/weftnet/weft/driver/record"
 
+// UnseenElsewhere is the item of [Unseen] that the lists of the other hosts make up for.
+const UnseenElsewhere = "connections in which no container of this host takes part"
+
 // Unseen describes the traffic of a network that the firewall does not record.
 func Unseen(n record.Network) []string {
 	list := []string{"connections that have carried no packet since then", "broadcasts and multicasts"}
 	if n.VNI != 0 || n.Mode == record.ModeRouted {
-		list = append(list, "connections in which no container of this host takes part")
+		list = append(list, UnseenElsewhere)
 	}
 	if n.Options.Egress == record.EgressEngine && !n.Internal {
 		list = append(list, "published ports and traffic to the outside, because the network has egress=engine")

@@ -1,0 +1,68 @@
+package suggest
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/policy/connections"
+)
+
+// warnings returns those of a suggestion that has rules for some connections, and refuses others.
+func (n naming) warnings(allowed, refused []seen) []string {
+	var ungrouped, onLink, scanners, denied []string
+	for _, c := range allowed {
+		for _, e := range []connections.End{c.From, c.To} {
+			switch peers := n.peers(e, c.list); {
+			case slices.Equal(peers, allContainers):
+				ungrouped = append(ungrouped, n.title(e))
+			case slices.Equal(peers, lanAndInternet):
+				onLink = append(onLink, n.title(e))
+			}
+		}
+	}
+	for _, c := range refused {
+		switch c.doubt() {
+		case wasScan:
+			scanners = append(scanners, n.title(c.From))
+		case "":
+			denied = append(denied, fmt.Sprintf("%s -> %s %s", n.title(c.From), n.title(c.To), c.Service()))
+		}
+	}
+	warnings := n.Gaps()
+	warn := func(format string, names []string) {
+		if len(names) > 0 {
+			warnings = append(warnings, fmt.Sprintf(format, enumerate(names)))
+		}
+	}
+	warn("* covers all containers, and stands for those without a group: %s; "+
+		"for narrower rules, run `weft policy groups` in their Compose projects, and recreate them", ungrouped)
+	warn("lan,internet stands for addresses in a host's on-link IPv6 prefixes, which need both: %s; "+
+		"to keep the internet out, write their subnet instead", onLink)
+	warn("clients that behave like a port scan get no rules: %s; if they are yours, take their rules from below", scanners)
+	warn("the deny rules refuse connections that once worked: %s", denied)
+	return warnings
+}
+
+// notes explains a suggested policy. rules are its allow rules for recorded connections.
+func (t Traffic) notes(p policy.Policy, rules []policy.Rule) (notes []string) {
+	switch {
+	case t.network.EngineEgress:
+		notes = append(notes, "with egress=engine, published ports and traffic to the outside stay open; "+
+			"to close them, change to egress=driver and record again")
+	case t.hasEgressAllow():
+		notes = append(notes, "egress_policy is any, because egress_allow decides what may leave")
+	case p.LetsNothingLeave() && !t.present.LetsNothingLeave():
+		notes = append(notes, "nothing may leave, so from their next start, containers look up no outside names, have no default route, "+
+			"and see all clients at the gateway's address; to avoid that, add: allow * -> lan udp 53")
+	}
+	if len(t.present.Deny) > 0 {
+		notes = append(notes, "the deny rules of the present policy stay")
+	}
+	for _, r := range rules {
+		if len(r.Ports) == 0 {
+			notes = append(notes, fmt.Sprintf("allow %s has no ports, because it carries a protocol that rules cannot name", r))
+		}
+	}
+	return notes
+}
