@@ -139,9 +139,9 @@ var engineSays = map[string]bool{
 	"all predefined address pools have been fully subnetted":                                               true,
 	"could not resolve driver … in registry":                                                               true,
 	"remote network driver: endpoint … not found":                                                          true,
-	"network … not found":             true,
-	"content sha256:… already exists": true,
-	"dial unix /run/docker/plugins/…/weft.sock: connect: no such file or directory": true,
+	"network … not found":                                                                                  true,
+	"content sha256:… already exists":                                                                      true,
+	"dial unix /run/docker/plugins/…/weft.sock: connect: no such file or directory":                        true,
 }
 
 func TestTroubleshootingQuotesErrorsFromTheSource(t *testing.T) {

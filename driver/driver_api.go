@@ -21,8 +21,8 @@ func Capabilities(global bool) plugin.NetworkCapabilities {
 		scope = wire.GlobalScope
 	}
 	return plugin.NetworkCapabilities{
-		CapabilitiesResponse: wire.CapabilitiesResponse{Scope: scope, ConnectivityScope: scope},
-		GwAllocChecker:       true,
+		Scope: scope, ConnectivityScope: scope,
+		GwAllocChecker: true,
 	}
 }
 

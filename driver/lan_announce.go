@@ -41,8 +41,10 @@ type announcement struct {
 // itself, and its kernel would report a duplicate address.
 // The caller holds e.mu.
 func (d *Driver) announceJoinedLocked(ctx context.Context, n *network, e *endpoint) {
-	x := announcement{network: n.id, onLAN: n.lanLinkLocked() != ""}
-	x.Announcement = datapath.Announcement{Link: n.lanLinkLocked(), Addrs: e.rec.Addrs, MAC: e.rec.MAC, Starting: true}
+	x := announcement{
+		network: n.id, onLAN: n.lanLinkLocked() != "",
+		Link: n.lanLinkLocked(), Addrs: e.rec.Addrs, MAC: e.rec.MAC, Starting: true,
+	}
 	x.Obsolete = func() bool { return !d.stillHolds(n, e) }
 	if x.onLAN {
 		x.Urgent = d.noteStartOnLANLocked(n, e)

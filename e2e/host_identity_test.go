@@ -157,8 +157,8 @@ func TestReusedBoardDoesNotDuplicateSuccessorsContainer(t *testing.T) {
 	t.Parallel()
 	old := newHomeServer(t, raspberryPi)
 	id := strings.TrimSpace(runScript(t, old.Engine, "weft identity"))
-	successor := homeServer{router: old.router}
-	successor.Engine = old.LAN.Host(t, "successor", []string{"198.51.100.3/24"}, nil, func(e *harness.Engine) { e.Board = &miniPC })
+	successor := homeServer{router: old.router,
+		Engine: old.LAN.Host(t, "successor", []string{"198.51.100.3/24"}, nil, func(e *harness.Engine) { e.Board = &miniPC })}
 	successor.InstallPlugin(t)
 	if _, err := successor.Weft(t, "identity", "adopt", id, "--yes"); err != nil {
 		t.Fatal(err)

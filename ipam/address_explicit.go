@@ -49,8 +49,7 @@ func (i *IPAM) assignExplicit(ctx context.Context, p *pool, r addressRequest) (a
 func (p *pool) refuseAfterWrite(r addressRequest, answer error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var held *etcdclaims.HeldError
-	if errors.As(answer, &held) {
+	if held, ok := errors.AsType[*etcdclaims.HeldError](answer); ok {
 		return p.takenErrorLocked(r, held.Error())
 	}
 	return p.refuseLocked(r)

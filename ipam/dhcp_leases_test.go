@@ -337,25 +337,25 @@ func TestLeasesAreNeitherLostNorLeakedInCrashes(t *testing.T) {
 		l := newDHCPHost(t, map[string]string{"reserve.r": "10.77.0.103"})
 		live := map[netip.Addr]string{}
 		name := rapid.SampledFrom([]string{"", "", "a", "b", "r"})
-		doing := func(r *rapid.T, do func() string) (answer string, died bool) {
+		doing := func(r *rapid.T, do func() string) string {
 			l.f.mu.Lock()
 			l.f.mode = rapid.SampledFrom([]string{"crash before", "crash after", "fail", "uncertain before", "uncertain after"}).Draw(r, "mode")
 			l.f.n, l.f.at = 0, rapid.IntRange(-4, 6).Draw(r, "step")
 			l.f.mu.Unlock()
-			answer = do()
-			if died = l.f.dead; died {
+			answer := do()
+			if l.f.dead {
 				l.restart()
 			}
 			l.f.at = -1
 			l.run()
-			return answer, died
+			return answer
 		}
 		r.Repeat(map[string]func(*rapid.T){
 			"request": func(r *rapid.T) {
 				who := name.Draw(r, "name")
 				want := rapid.SampledFrom([]string{"", "", "10.77.0.102", "10.77.0.103"}).Draw(r, "want")
 				l.server.lose = rapid.IntRange(0, 3).Draw(r, "lose") == 0
-				got, _ := doing(r, func() string { return l.addressFor(leasedPool, who, want) })
+				got := doing(r, func() string { return l.addressFor(leasedPool, who, want) })
 				l.server.lose = false
 				if strings.HasPrefix(got, "error") {
 					if strings.Contains(got, "which another container of this host has") {

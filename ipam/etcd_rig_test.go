@@ -117,7 +117,7 @@ func (m *memoryCluster) Put(ctx context.Context, r store.Record) (written store.
 	err = m.call(ctx, func() error {
 		switch have := m.records[r.Key].Rev; {
 		case have == r.Rev:
-			written = m.publish(store.Event{Record: store.Record{Key: r.Key, Value: bytes.Clone(r.Value)}})
+			written = m.publish(store.Event{Key: r.Key, Value: bytes.Clone(r.Value)})
 			m.records[r.Key] = written
 			return nil
 		case r.Rev == 0:
@@ -138,7 +138,7 @@ func (m *memoryCluster) Remove(ctx context.Context, r store.Record) error {
 			return nil
 		case r.Rev:
 			delete(m.records, r.Key)
-			m.publish(store.Event{Record: store.Record{Key: r.Key}, Deleted: true})
+			m.publish(store.Event{Key: r.Key, Deleted: true})
 			return nil
 		default:
 			return fmt.Errorf("remove record %s: %w", r.Key, store.ErrConflict)

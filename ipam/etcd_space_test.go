@@ -1270,7 +1270,7 @@ func FuzzClaims(f *testing.F) {
 				value = pools
 			}
 			for range 2 {
-				i.event(store.Event{Record: store.Record{Key: key, Value: value, Rev: uint64(n + 1)}})
+				i.event(store.Event{Key: key, Value: value, Rev: uint64(n + 1)})
 			}
 		}
 		p.mu.Lock()

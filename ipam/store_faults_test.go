@@ -447,7 +447,7 @@ func TestCallsHonorDeadlinesWhileDiskHangs(t *testing.T) {
 				}
 			})
 			wg.Go(func() {
-				p := options.Request{ID: space.ID{Pool: space.Pool{Space: "weft-local", Prefix: netip.MustParsePrefix("10.2.0.0/24")}}}
+				p := options.Request{Space: "weft-local", Prefix: netip.MustParsePrefix("10.2.0.0/24")}
 				if _, err := h.requestPool(short, p); !errors.Is(err, context.DeadlineExceeded) {
 					t.Errorf("pool: error %v", err)
 				}

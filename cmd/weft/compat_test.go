@@ -171,11 +171,11 @@ func TestCompatibleOptionsOfReleasesStillParse(t *testing.T) {
 	all := []string{record.ModeBridge, record.ModeMacvlan, record.ModeIPvlan, record.ModeOverlay, record.ModeRouted}
 	try := func(kind string, parse func(mode, name, value string) error) {
 		for _, item := range compattest.Items(t, kind) {
-			at := strings.LastIndex(item, ": ")
-			name, value, _ := strings.Cut(item[:at], "=")
-			for mode := range strings.SplitSeq(item[at+2:], ", ") {
+			before, after, _ := strings.CutLast(item, ": ")
+			name, value, _ := strings.Cut(before, "=")
+			for mode := range strings.SplitSeq(after, ", ") {
 				if err := parse(mode, name, value); err != nil {
-					t.Errorf("%s %s: a release has it in mode %s; now: %v", kind, item[:at], mode, err)
+					t.Errorf("%s %s: a release has it in mode %s; now: %v", kind, before, mode, err)
 				}
 			}
 		}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
@@ -86,10 +85,8 @@ func (p program) moveNetwork(ctx context.Context, r moveRequest, o migrate.Optio
 	plan, err := netmove.NewPlan(ctx, netmove.Options{
 		Network: r.network, Driver: cmp.Or(o.Driver, o.Plugin, create.DefaultPlugin), Egress: o.Egress, Sudo: o.Sudo,
 		Changes: r.changes, Update: r.update, Socket: r.socket, Publish: publish, PluginNetworks: p.allNetworks,
-		Scope: compare.Scope{
-			Undo: o.Undo, Wait: o.Wait, Docker: o.Docker, Superuser: o.Superuser,
-			Engine: o.Engine, EngineErr: o.EngineErr, Endpoints: o.Endpoints,
-		},
+		Undo: o.Undo, Wait: o.Wait, Docker: o.Docker, Superuser: o.Superuser,
+		Engine: o.Engine, EngineErr: o.EngineErr, Endpoints: o.Endpoints,
 	})
 	if compose, ok := errors.AsType[netmove.ComposeError](err); ok {
 		p.printMigration(strings.Split(compose.Lines, "\n"))

@@ -225,7 +225,7 @@ func ParseNetworkOptions(raw map[string]any, modes []string, mode string) (Netwo
 	if !slices.Contains(modes, n.Mode) {
 		return n, fmt.Errorf("option mode: %w", explained(m, notAChoice("a mode", n.Mode, slices.Sorted(slices.Values(modes)))))
 	}
-	s := settings{Options: Options{ICC: true}}
+	s := settings{ICC: true}
 	for _, key := range slices.Sorted(maps.Keys(generic)) {
 		if err := s.apply(n.Mode, key, generic[key], typed); err != nil {
 			return n, err

@@ -40,9 +40,9 @@ func parseAsNew(mode, key, value string) (record.Network, error) {
 func checkSpellings[T any](t *testing.T, list string, parse func(mode, key, value string) (T, error)) {
 	t.Helper()
 	for _, item := range compattest.Items(t, list) {
-		i := strings.LastIndex(item, ": ")
-		mode, _, _ := strings.Cut(item[i+2:], ",")
-		key, value, _ := strings.Cut(item[:i], "=")
+		before, after, _ := strings.CutLast(item, ": ")
+		mode, _, _ := strings.Cut(after, ",")
+		key, value, _ := strings.Cut(before, "=")
 		if slices.Contains(passedOn, key) {
 			continue
 		}
@@ -52,7 +52,7 @@ func checkSpellings[T any](t *testing.T, list string, parse func(mode, key, valu
 			continue
 		}
 		spellings := inputtest.Values(value, inputtest.KindOf(value))
-		if !slices.Contains(caseSensitive, key) && !slices.Contains(caseSensitive, item[:i]) {
+		if !slices.Contains(caseSensitive, key) && !slices.Contains(caseSensitive, before) {
 			spellings = append(spellings, inputtest.Values(value, inputtest.Keyword)...)
 		}
 		for _, spelling := range spellings {

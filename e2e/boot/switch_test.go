@@ -35,8 +35,8 @@ func newSwitch(t *testing.T, ns *netnstest.NS, vlans []uint16) (cable *os.File) 
 	accessPorts := map[uint16]*os.File{}
 	for _, vlan := range vlans {
 		tap := &netlink.Tuntap{
-			LinkAttrs: netlink.LinkAttrs{Name: vlanLink(vlan)},
-			Mode:      netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI, Queues: 1, NonPersist: true,
+			Name: vlanLink(vlan),
+			Mode: netlink.TUNTAP_MODE_TAP, Flags: netlink.TUNTAP_NO_PI, Queues: 1, NonPersist: true,
 		}
 		ns.Do(func() { must(t, netlink.LinkAdd(tap)) })
 		ns.Exec("ip", "link", "set", tap.Name, "up")

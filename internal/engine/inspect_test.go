@@ -38,7 +38,7 @@ func TestGatewayEndpointsFollowDockerVersion(t *testing.T) {
 		"c": {ID: "v4", Gateway4: "10.2.0.1"}, "d": {ID: "v6", Gateway6: "fd03::1"},
 	}
 	container := func() Container { return Container{Endpoints: networkSettings{Networks: eps}.endpoints()} }
-	networks := []Network{{ID: "inside", Settings: Settings{Internal: true}}}
+	networks := []Network{{ID: "inside", Internal: true}}
 	for version, want := range map[string][]string{"20.10.24": {"v4"}, "28.5.2": {"v4", "v6"}, "dev": {"v4"}} {
 		if got := (&Engine{Version: version, Networks: networks}).GatewayEndpoints(container()); !slices.Equal(got, want) {
 			t.Errorf("%s: %q, want %q", version, got, want)

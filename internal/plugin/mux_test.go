@@ -221,8 +221,8 @@ func TestRecordedEngineRequestsReachHandlers(t *testing.T) {
 		`{"NetworkID":"f3","EndpointID":"e1","SandboxKey":"/var/run/docker/netns/ab12","Options":{}}`,
 		plugin.JoinRequest{NetworkID: "f3", EndpointID: "e1", SandboxKey: "/var/run/docker/netns/ab12", Options: plugin.ContainerOptions{}},
 		&plugin.JoinResponse{
-			JoinResponse:  network.JoinResponse{Gateway: "10.6.0.1"},
-			InterfaceName: &plugin.InterfaceName{InterfaceName: network.InterfaceName{SrcName: "wfp1", DstPrefix: "eth"}},
+			Gateway:       "10.6.0.1",
+			InterfaceName: &plugin.InterfaceName{SrcName: "wfp1", DstPrefix: "eth"},
 		},
 		`{"Gateway":"10.6.0.1","GatewayIPv6":"","StaticRoutes":null,"DisableGatewayService":false,"InterfaceName":{"SrcName":"wfp1","DstPrefix":"eth"}}`)
 	recorded(t, s, plugin.PathEndpointOperInfo, leave, network.InfoRequest{NetworkID: "n1", EndpointID: "e1"},
@@ -270,7 +270,7 @@ func TestDeclineReplacesConstantResponseWithError(t *testing.T) {
 func TestConstantResponsesDoNotWaitForReady(t *testing.T) {
 	s := serve(t)
 	s.Constant(plugin.PathNetworkCapabilities, plugin.NetworkCapabilities{
-		CapabilitiesResponse: network.CapabilitiesResponse{Scope: network.LocalScope, ConnectivityScope: network.LocalScope}, GwAllocChecker: true,
+		Scope: network.LocalScope, ConnectivityScope: network.LocalScope, GwAllocChecker: true,
 	})
 	s.Constant(plugin.PathIpamCapabilities, ipam.CapabilitiesResponse{})
 	want := map[string]string{

@@ -359,10 +359,9 @@ func FuzzAnswer(f *testing.F) {
 		}
 		f.Add(b)
 	}
-	s := server{Config: Config{
+	s := server{
 		Find: func(name string, _ netip.Addr) ([]netip.Addr, bool) { return []netip.Addr{web4, web6}, name == "web" },
-		Name: func(a, _ netip.Addr) (string, bool) { return "web.blue", a == web4 },
-	}}
+		Name: func(a, _ netip.Addr) (string, bool) { return "web.blue", a == web4 }}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		q := new(dns.Msg)
 		if q.Unpack(b) != nil {

@@ -27,7 +27,7 @@ func lookup(ctx context.Context, name string, upstream func() []string) (list []
 		msg *dns.Msg
 		v6  bool
 	}
-	s := &server{Config: Config{upstream: upstream}, ctx: ctx}
+	s := &server{upstream: upstream, ctx: ctx}
 	answers := make(chan answer, 2)
 	for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
 		go func() {

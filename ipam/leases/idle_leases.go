@@ -21,14 +21,15 @@ type Idle struct {
 
 // Idle describes a lease that has no container.
 func (m *Manager) Idle(r Record) Idle {
-	return Idle{Record: r, IdleLease: dhcprules.IdleLease{
+	return Idle{
+		Record:     r,
 		Address:    r.Lease.Address.Addr(),
 		Client:     r.Key,
 		Numbered:   NameOf(r.Key) == "",
 		Releasable: bytes.Equal(r.Identity.DUID, m.DUID()) || m.Replaced(r), // another host may be using a slot's client, or a copied one
 		Released:   generatedname.Match(NameOf(r.Key)),
 		Expired:    !m.now().Before(r.expires()),
-	}}
+	}
 }
 
 // IdleLeases returns the saved leases, as the client with a key sees them.

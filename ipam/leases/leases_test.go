@@ -23,7 +23,7 @@ func TestRenewSoonLimitsRenewalsPerSecond(t *testing.T) {
 	b := new(Manager).NewTable(new(stubPool), "lan0", "p", netip.MustParsePrefix("10.77.0.0/24"), netip.Prefix{})
 	for n := range 3 * extendAtOnce {
 		a := netip.AddrFrom4([4]byte{10, 77, 0, byte(100 + n)})
-		b.Add(&Lease{Record: Record{Lease: dhcp.Lease{Address: netip.PrefixFrom(a, 24)}}, Next: now.Add(time.Hour)})
+		b.Add(&Lease{Lease: dhcp.Lease{Address: netip.PrefixFrom(a, 24)}, Next: now.Add(time.Hour)})
 	}
 	b.renewSoon(now, func(*Lease) bool { return true })
 	for _, tc := range []struct {
@@ -49,7 +49,7 @@ func TestRenewalRetriesAfterHalfOfRemainingTime(t *testing.T) {
 	for age, want := range map[time.Duration]time.Duration{
 		30 * time.Minute: 10 * time.Minute, 49 * time.Minute: time.Minute, 50 * time.Minute: 5 * time.Minute, 59 * time.Minute: time.Minute,
 	} {
-		l := &Lease{Record: Record{Lease: dhcp.Lease{Granted: now.Add(-age), Renew: 30 * time.Minute, Rebind: 50 * time.Minute, Valid: time.Hour}}}
+		l := &Lease{Lease: dhcp.Lease{Granted: now.Add(-age), Renew: 30 * time.Minute, Rebind: 50 * time.Minute, Valid: time.Hour}}
 		b.noteLocked(l, dhcp.Lease{}, dhcp.ErrSilent)
 		if got := l.Next.Sub(now); got != want {
 			t.Errorf("after %s: again in %s, not in %s", age, got, want)

@@ -21,8 +21,8 @@ func (t *Table) AddPending(key string, a netip.Addr, cause error) *Lease {
 	now := t.manager.now()
 	empty := dhcp.Lease{Address: netip.PrefixFrom(a, t.subnet.Bits()), Granted: now}
 	l := &Lease{
-		Record: Record{Version: store.RecordVersion, Key: key, Lease: empty},
-		Next:   now.Add(extendPause), Explicit: true, cause: cause, acknowledged: true,
+		Version: store.RecordVersion, Key: key, Lease: empty,
+		Next: now.Add(extendPause), Explicit: true, cause: cause, acknowledged: true,
 	}
 	if r, ok := t.saved[a]; ok {
 		l.displaced = &r
@@ -46,7 +46,7 @@ func (t *Table) AcquirePending(ctx context.Context, s dhcp.Identity, a netip.Add
 	}
 	var offered *Lease
 	got, err := t.Acquire(ctx, s, a, func(offer dhcp.Lease) error {
-		offered = &Lease{Record: Record{Identity: s, Lease: offer}}
+		offered = &Lease{Identity: s, Lease: offer}
 		return nil
 	})
 	if err != nil && offered != nil && !errors.Is(err, dhcp.ErrRefused) {

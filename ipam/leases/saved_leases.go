@@ -216,8 +216,8 @@ func (t *Table) Assume(key string, a netip.Addr, silence error) *Lease {
 	now := t.manager.now()
 	expired := dhcp.Lease{Address: netip.PrefixFrom(a, t.subnet.Bits()), Granted: now.Add(-valid), Valid: valid}
 	l := &Lease{
-		Record: Record{Version: store.RecordVersion, Key: key, Lease: expired},
-		Next:   now.Add(confirmPause), LastError: "reserved, but not leased yet: " + silence.Error(),
+		Version: store.RecordVersion, Key: key, Lease: expired,
+		Next: now.Add(confirmPause), LastError: "reserved, but not leased yet: " + silence.Error(),
 		acknowledged: true, unconfirmed: true, ended: true,
 	}
 	t.Add(l)

@@ -29,7 +29,7 @@ type slowSystem struct {
 
 func newSlowSystem(subnet string) *slowSystem {
 	n := Network{Subnet: netip.MustParsePrefix(subnet), Created: true}
-	gateway := Address{Addr: n.Subnet.Addr().Next(), Mark: Mark{Gateway: true}}
+	gateway := Address{Addr: n.Subnet.Addr().Next(), Gateway: true}
 	return &slowSystem{network: n, addresses: []Address{gateway}}
 }
 
@@ -95,7 +95,7 @@ func (s *slowSystem) CreateAddresses(_ context.Context, n Network, requests []ip
 			return nil, server.Refuse("full")
 		}
 		created = append(created, a)
-		all = append(all, Address{Addr: a, Mark: Mark{Host: q.Host, Key: q.Key}})
+		all = append(all, Address{Addr: a, Host: q.Host, Key: q.Key})
 	}
 	s.write(func() { s.addresses = append(s.addresses, all[before:]...) })
 	return created, nil

@@ -140,7 +140,7 @@ func parseAddresses(in *wire.EndpointInterface) (addrs []netip.Prefix, err error
 func JoinAnswer(at mode.Attachment) plugin.JoinResponse {
 	var resp plugin.JoinResponse
 	if at.Link != "" {
-		resp.InterfaceName = &plugin.InterfaceName{InterfaceName: wire.InterfaceName{SrcName: at.Link, DstPrefix: at.Prefix}, DstName: at.Name}
+		resp.InterfaceName = &plugin.InterfaceName{SrcName: at.Link, DstPrefix: at.Prefix, DstName: at.Name}
 	}
 	for _, g := range at.Gateways {
 		if g.Is4() {

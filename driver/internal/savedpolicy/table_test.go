@@ -35,7 +35,7 @@ func TestLastRemovedOverlayComesFirstAfterDateIsSetBack(t *testing.T) {
 	const first, second = "aaaaaaaaaaaaaaaaaaaaaaaaa", "bbbbbbbbbbbbbbbbbbbbbbbbb" // a swarm's IDs
 	table, now := New(db), time.Now()
 	for _, id := range []string{first, second} {
-		n := Network{Network: record.Network{ID: id, PolicySet: 1, Options: record.Options{VNI: 40}}}
+		n := Network{ID: id, PolicySet: 1, Options: record.Options{VNI: 40}}
 		if err := table.Remove(t.Context(), Networks{id: n}, id, nil, now); err != nil {
 			t.Fatal(err)
 		}

@@ -39,7 +39,7 @@ func parseMDNS(b []byte) (*dns.Msg, bool) {
 		return nil, false
 	}
 	word := func(at int) uint16 { return binary.BigEndian.Uint16(b[at:]) }
-	m := &dns.Msg{MsgHdr: dns.MsgHdr{Id: word(0), Response: word(2)&topBit != 0}}
+	m := &dns.Msg{Id: word(0), Response: word(2)&topBit != 0}
 	questions, answers, authorities, extras := int(word(4)), int(word(6)), int(word(8)), int(word(10))
 	if word(2)&opcodeAndRcode != 0 || !m.Response && authorities > 0 {
 		return nil, false
@@ -84,7 +84,7 @@ func packQuery(questions []dns.Question) []byte {
 	if len(questions) == 0 {
 		return nil
 	}
-	m := &dns.Msg{MsgHdr: dns.MsgHdr{Id: relayedQuery}}
+	m := &dns.Msg{Id: relayedQuery}
 	for _, q := range questions {
 		m.Question = append(m.Question, dns.Question{Name: q.Name, Qtype: q.Qtype, Qclass: dns.ClassINET})
 	}

@@ -14,7 +14,7 @@ import (
 // response packs a response from records in zone file syntax, each with the cache-flush bit set.
 func response(tb testing.TB, records ...string) []byte {
 	tb.Helper()
-	m := &dns.Msg{MsgHdr: dns.MsgHdr{Response: true}}
+	m := &dns.Msg{Response: true}
 	for _, s := range records {
 		rr, err := dns.NewRR(s)
 		if err != nil {
@@ -170,7 +170,7 @@ func TestRelayedMDNSIsMarkedAndProbesAreDropped(t *testing.T) {
 	if !marked(parsed(t, packResponse(m, nil)), 5353) {
 		t.Error("a relayed response is not marked")
 	}
-	m = parsed(t, packResponse(m, &dns.Msg{MsgHdr: dns.MsgHdr{Id: 7}, Question: original}))
+	m = parsed(t, packResponse(m, &dns.Msg{Id: 7, Question: original}))
 	if h := m.Answer[0].Header(); m.Id != 7 || !slices.Equal(m.Question, original) || h.Ttl != legacyTTL || h.Class != dns.ClassINET {
 		t.Errorf("reply to a legacy query: %v", m)
 	}

@@ -39,7 +39,7 @@ const (
 func newModel() *model {
 	return &model{
 		networks: map[string]*networkSpec{}, containers: map[string]*container{}, published: map[string]bool{}, card: firstCard,
-		pinned: map[attachment]bool{}, lanModel: lanModel{routerKind: byClientID, routerAddress: harness.Client4},
+		pinned: map[attachment]bool{}, routerKind: byClientID, routerAddress: harness.Client4,
 		savedPolicies: newSavedPolicies(),
 	}
 }

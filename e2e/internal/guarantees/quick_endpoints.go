@@ -121,7 +121,7 @@ func (q *quickEngine) join(c *quickContainer, e *quickEndpoint, mac string) erro
 }
 
 func linkNamed(name string) netlink.Link {
-	return &netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: name}}
+	return &netlink.Device{Name: name}
 }
 
 func ipNet(p netip.Prefix) *net.IPNet {

@@ -53,8 +53,11 @@ func (s *Dnsmasq) Stop() { KillProcess(s.cmd) }
 
 // Shutdown ends the server between two messages, so that its lease file is complete.
 func (s *Dnsmasq) Shutdown() {
-	ended := make(chan error, 1)
-	go func() { ended <- s.cmd.Wait() }()
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = s.cmd.Wait() // The signal is its exit status.
+	}()
 	for {
 		_ = s.cmd.Process.Signal(syscall.SIGTERM) // It may have ended already.
 		select {

@@ -373,7 +373,7 @@ func TestEtcdRetriesRejectedAdvertisements(t *testing.T) {
 	if got := table.View(1); len(got.VTEPs) != 0 || len(logs.AllEntries()) != 2 {
 		t.Fatalf("takes over %v, logs %d lines", got.VTEPs, len(logs.AllEntries()))
 	}
-	e.event(store.Event{Record: store.Record{Key: keyOf(gone), Rev: 4}, Deleted: true})
+	e.event(store.Event{Key: keyOf(gone), Rev: 4, Deleted: true})
 	now = right
 	e.retryRefused()
 	if got := table.View(1); !slices.Equal(got.VTEPs, []netip.Addr{vtep(1)}) || got.Forwards[mac(1)] != vtep(1) {

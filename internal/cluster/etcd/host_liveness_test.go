@@ -10,7 +10,7 @@ import (
 
 // loseLease ends the lease of host b.
 func (e *Etcd) loseLease() {
-	e.event(store.Event{Record: store.Record{Key: aliveKeys + "b", Rev: 1000}, Deleted: true})
+	e.event(store.Event{Key: aliveKeys + "b", Rev: 1000, Deleted: true})
 }
 
 // Another host has recorded the date at which the lease ended.
@@ -21,7 +21,7 @@ func TestGraceTimeFromRecordIgnoresLaterStepsOfDate(t *testing.T) {
 		e.Table.Now = func() time.Time { return now }
 		e.loseLease()
 		date := now.UTC().Add(-time.Minute).Format(time.RFC3339)
-		e.event(store.Event{Record: store.Record{Key: unreachableKeys + "b", Value: []byte(date), Rev: 1001}})
+		e.event(store.Event{Key: unreachableKeys + "b", Value: []byte(date), Rev: 1001})
 		now = clock.ShiftDate(now, step)
 		if got := e.unreachableFor("b").Truncate(time.Minute); got != time.Minute {
 			t.Errorf("after a step of %s, the host is unreachable for %s, want a minute", step, got)

@@ -139,11 +139,11 @@ func TestEtcdCachesOnlyAdvertisementsOfOwnNetworks(t *testing.T) {
 	keeps("gone", 1)
 
 	// The version of a deleted advertisement is kept until its host is removed.
-	e.event(store.Event{Record: store.Record{Key: advertisementKeys + "1/b", Rev: 1000}, Deleted: true})
+	e.event(store.Event{Key: advertisementKeys + "1/b", Rev: 1000, Deleted: true})
 	if v := e.advertisements[advertisementKeys+"1/b"].Version; len(e.advertisements) != 1 || v != 6 {
 		t.Errorf("a deleted advertisement: version %d, %d advertisements", v, len(e.advertisements))
 	}
-	e.event(store.Event{Record: store.Record{Key: aliveKeys + "b", Rev: 1001}, Deleted: true})
+	e.event(store.Event{Key: aliveKeys + "b", Rev: 1001, Deleted: true})
 	e.Table.Now = func() time.Time { return time.Now().Add(2 * testGrace) }
 	e.expire()
 	keeps("removed", 0)

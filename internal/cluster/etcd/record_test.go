@@ -23,7 +23,7 @@ func FuzzEtcdRecord(f *testing.F) {
 		log.SetOutput(io.Discard)
 		e := New(Config{Table: table, Log: log})
 		e.snapshot([]store.Record{{Key: key, Value: value, Rev: 1}})
-		e.event(store.Event{Record: store.Record{Key: key, Rev: 2}, Deleted: true})
+		e.event(store.Event{Key: key, Rev: 2, Deleted: true})
 		if got := table.Timestamp(); got > cluster.Latest(time.Now())+2 {
 			t.Fatalf("timestamp %d", got)
 		}

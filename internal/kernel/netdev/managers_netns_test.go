@@ -47,12 +47,11 @@ var (
 		{Tunnel: "vx0", Host: datapath.MAC{2, 0x77, 192, 0, 2, 2}},
 		{Tunnel: "vx0", Proto: unix.IPPROTO_TCP, Port: netip.AddrPortFrom(sampleAddr, 80)},
 	}
-	sampleRedirect = hostRedirect{index: 75, mac: sampleMAC, HostAccess: datapath.HostAccess{
+	sampleRedirect = hostRedirect{index: 75, mac: sampleMAC,
 		Link: "wfs0", Parent: "eth0",
 		OffLink:     []netip.Addr{netip.MustParseAddr("172.17.0.1"), netip.MustParseAddr("fd00:17::1")},
 		MDNSSources: []netip.Addr{netip.MustParseAddr("169.254.1.1")},
-		Containers:  map[netip.Addr]datapath.MAC{netip.MustParseAddr("192.0.2.5"): {}, netip.MustParseAddr("fd00:1::5"): {}},
-	}}
+		Containers:  map[netip.Addr]datapath.MAC{netip.MustParseAddr("192.0.2.5"): {}, netip.MustParseAddr("fd00:1::5"): {}}}
 	sampleFilter = SourceFilter{Link: "wfs0", Card: "eth0", MAC: sampleMAC}
 )
 

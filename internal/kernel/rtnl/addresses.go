@@ -102,12 +102,12 @@ func (l *Links) DropAddress(a datapath.LinkAddr) error {
 }
 
 func (l *Links) addAddress(index int, p netip.Prefix) error {
-	return l.lib.AddrAdd(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Index: index}}, libAddr(p))
+	return l.lib.AddrAdd(&netlink.Bridge{Index: index}, libAddr(p))
 }
 
 // delAddress deletes an address. A missing address is not an error.
 func (l *Links) delAddress(index int, p netip.Prefix) error {
-	err := l.lib.AddrDel(&netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Index: index}}, libAddr(p))
+	err := l.lib.AddrDel(&netlink.Bridge{Index: index}, libAddr(p))
 	if errors.Is(err, unix.EADDRNOTAVAIL) {
 		return nil
 	}

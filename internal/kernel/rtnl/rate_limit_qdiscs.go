@@ -67,8 +67,8 @@ func (l *Links) shaper(ctx context.Context, s datapath.Shaper, d *datapath.Done)
 		return nil
 	}
 	err = explainModule("sch_tbf", l.lib.QdiscReplace(&netlink.Tbf{
-		QdiscAttrs: netlink.QdiscAttrs{LinkIndex: index, Parent: netlink.HANDLE_ROOT},
-		Rate:       want.rate, Buffer: want.ticks, Limit: want.limit,
+		LinkIndex: index, Parent: netlink.HANDLE_ROOT,
+		Rate: want.rate, Buffer: want.ticks, Limit: want.limit,
 	}))
 	if err != nil {
 		return fmt.Errorf("limit the rate of %s: %w", s.Link, err)
@@ -156,7 +156,7 @@ func returnEnd(queue string) string {
 
 // redirectIngress redirects all packets that arrive on one link to the ingress of another.
 func (l *Links) redirectIngress(from, to int) error {
-	hook := &netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: from, Parent: netlink.HANDLE_CLSACT, Handle: netlink.MakeHandle(0xffff, 0)}}
+	hook := &netlink.Clsact{LinkIndex: from, Parent: netlink.HANDLE_CLSACT, Handle: netlink.MakeHandle(0xffff, 0)}
 	if err := l.lib.QdiscDel(hook); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) {
 		return fmt.Errorf("remove the old ingress redirect: %w", err)
 	}
@@ -166,14 +166,14 @@ func (l *Links) redirectIngress(from, to int) error {
 	act := netlink.NewMirredAction(to)
 	act.MirredAction = netlink.TCA_INGRESS_REDIR
 	return explainModule("cls_u32 or act_mirred", l.lib.FilterAdd(&netlink.U32{
-		FilterAttrs: netlink.FilterAttrs{LinkIndex: from, Parent: netlink.HANDLE_MIN_INGRESS, Priority: 1, Protocol: unix.ETH_P_ALL},
-		Actions:     []netlink.Action{act},
+		LinkIndex: from, Parent: netlink.HANDLE_MIN_INGRESS, Priority: 1, Protocol: unix.ETH_P_ALL,
+		Actions: []netlink.Action{act},
 	}))
 }
 
 // redirectTarget returns the index of the link to which a link's ingress is redirected, or 0.
 func (l *Links) redirectTarget(ctx context.Context, index int) (int, error) {
-	link := &netlink.GenericLink{LinkAttrs: netlink.LinkAttrs{Index: index}}
+	link := &netlink.GenericLink{Index: index}
 	list, err := rtsock.Dump(ctx, func() ([]netlink.Filter, error) { return l.lib.FilterList(link, netlink.HANDLE_MIN_INGRESS) })
 	if err != nil {
 		return 0, fmt.Errorf("list filters: %w", err)
@@ -272,7 +272,7 @@ func (l *Links) removeBucket(s datapath.Shaper) error {
 	if err != nil || !have.Ours() || !have.bucket {
 		return err
 	}
-	err = l.lib.QdiscDel(&netlink.GenericQdisc{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: have.Index, Parent: netlink.HANDLE_ROOT}})
+	err = l.lib.QdiscDel(&netlink.GenericQdisc{LinkIndex: have.Index, Parent: netlink.HANDLE_ROOT})
 	if err != nil && !errors.Is(err, unix.ENODEV) && !errors.Is(err, unix.ENOENT) {
 		return fmt.Errorf("remove the limit of %s: %w", s.Link, err)
 	}

@@ -51,7 +51,7 @@ func (l *Links) routes(ctx context.Context, table uint32, protocol byte, filters
 // routes returns the routes of a table that have the protocol. 0 means any.
 func (c *conn) routes(table uint32, protocol byte, filters ...*nl.RtAttr) ([]RouteEntry, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETROUTE, unix.NLM_F_DUMP)
-	req.AddData(&nl.RtMsg{RtMsg: unix.RtMsg{Protocol: protocol}})
+	req.AddData(&nl.RtMsg{Protocol: protocol})
 	req.AddData(nl.NewRtAttr(unix.RTA_TABLE, nl.Uint32Attr(table)))
 	for _, filter := range filters {
 		req.AddData(filter)

@@ -203,7 +203,7 @@ func (l *Links) rules(ctx context.Context) ([]ruleList, error) {
 
 // parseRule parses an RTM_NEWRULE message without its netlink header.
 func parseRule(msg []byte) (ruleEntry, error) {
-	e := ruleEntry{family: msg[0], rulePart: rulePart{hasSource: msg[2] > 0, action: msg[7]}}
+	e := ruleEntry{family: msg[0], hasSource: msg[2] > 0, action: msg[7]}
 	e.inverted = nl.DeserializeRtMsg(msg).Flags&unix.FIB_RULE_INVERT != 0
 	numbers := map[uint16]*int{unix.FRA_PRIORITY: &e.priority, unix.FRA_TABLE: &e.table, unix.FRA_FWMARK: &e.mark, unix.FRA_FWMASK: &e.mask}
 	var source netip.Addr
@@ -234,7 +234,7 @@ func (c *conn) changeRule(kind int, e ruleEntry) error {
 		flags |= unix.NLM_F_CREATE
 	}
 	req := nl.NewNetlinkRequest(kind, flags)
-	header := &nl.RtMsg{RtMsg: unix.RtMsg{Family: e.family, Type: e.action}}
+	header := &nl.RtMsg{Family: e.family, Type: e.action}
 	req.AddData(header)
 	if e.hasSource {
 		header.Src_len = uint8(e.source().Bits())

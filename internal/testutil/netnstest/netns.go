@@ -64,7 +64,7 @@ func New(tb testing.TB) *NS {
 	privateXtablesLock()
 	h := ns.handle()
 	defer h.Close()
-	if err := h.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo", Index: 1}}); err != nil {
+	if err := h.LinkSetUp(&netlink.Device{Name: "lo", Index: 1}); err != nil {
 		tb.Fatalf("set lo up: %v", err)
 	}
 	return ns

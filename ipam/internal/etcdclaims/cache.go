@@ -109,7 +109,7 @@ func (c *Cache) Wrote(a netip.Addr, k allocator.Kind, rev uint64, err error) {
 	case err != nil:
 		c.takeForLocked(a, Held{}) // the holder is unknown until an event arrives
 	case k == allocator.Gateway:
-		c.takeForLocked(a, Held{Claim: Claim{Kind: k}, Rev: rev})
+		c.takeForLocked(a, Held{Kind: k, Rev: rev})
 	default:
 		delete(c.others, a)
 		c.mine[a] = rev

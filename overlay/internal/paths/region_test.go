@@ -51,7 +51,7 @@ func newSimulation(t *testing.T, count int) *simulation {
 	for n := range count {
 		key := datapath.Key{byte(n + 1)}
 		x.hosts = append(x.hosts, cluster.EncryptedPeer{
-			Host: id(n), Name: id(n), EncryptionPeer: cluster.EncryptionPeer{Key: key, Endpoint: wireGuardEndpoint(vtep(n))}, Networks: []uint32{42},
+			Host: id(n), Name: id(n), Key: key, Endpoint: wireGuardEndpoint(vtep(n)), Networks: []uint32{42},
 		})
 		x.finders = append(x.finders, &Finder{})
 		x.states = append(x.states, map[datapath.Key]*datapath.PeerState{})

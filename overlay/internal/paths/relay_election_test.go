@@ -78,7 +78,7 @@ func TestElectionGivesEachPairTwoRelays(t *testing.T) {
 	var hosts []cluster.EncryptedPeer
 	for n := range 40 {
 		hosts = append(hosts, cluster.EncryptedPeer{
-			EncryptionPeer: cluster.EncryptionPeer{Key: datapath.Key{byte(n + 1)}, Endpoint: wireGuardEndpoint(vtep(n))}, Networks: []uint32{1},
+			Key: datapath.Key{byte(n + 1)}, Endpoint: wireGuardEndpoint(vtep(n)), Networks: []uint32{1},
 		})
 	}
 	everybody, young := func(cluster.EncryptedPeer) bool { return true }, func(pair) time.Duration { return 0 }

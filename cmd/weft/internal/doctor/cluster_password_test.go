@@ -22,8 +22,8 @@ func TestClusterWithoutPasswordIsAnError(t *testing.T) {
 		{values{"SCOPE": "global", "PEERS": "host2"}, values{"weft.join": "aa@192.0.2.1", "encrypted": "false"}, ""},
 		{values{"SCOPE": "global"}, values{"encrypted": "true"}, ""}, // a network of Docker's own driver
 	} {
-		n := engine.Network{Name: "green"}
-		n.Options = c.options
+		n := engine.Network{Name: "green",
+			Options: c.options}
 		f := Facts{Plugins: []Plugin{{Host: hoststatus.Empty(), Settings: c.settings}}, Engine: &engine.Engine{Networks: []engine.Network{n}}}
 		var got health.Code
 		for _, finding := range f.run(checkPassword) {
@@ -37,8 +37,8 @@ func TestClusterWithoutPasswordIsAnError(t *testing.T) {
 
 func TestKeyFromBeforePasswordIsAnError(t *testing.T) {
 	for join, want := range map[string]int{"aa@192.0.2.1": 1, "@192.0.2.1": 0} {
-		n := engine.Network{Name: "green"}
-		n.Options = map[string]string{"weft.join": join}
+		n := engine.Network{Name: "green",
+			Options: map[string]string{"weft.join": join}}
 		p := Plugin{Host: hoststatus.Empty(), Settings: map[string]string{"SCOPE": "global", "SECRET": "***"}}
 		p.Cluster.SpareKeys = 1
 		f := Facts{Plugins: []Plugin{p}, Engine: &engine.Engine{Networks: []engine.Network{n}}}

@@ -27,10 +27,10 @@ func TestCommandsForNewSubnetLoseNoSetting(t *testing.T) {
 			p.outdated[n.ID] = []attachment{{container: engine.Container{Name: "nas"}, endpoint: engine.Endpoint{FixedMAC: "02:00:00:00:00:33"}}}
 		},
 	} {
-		n := engine.Network{ID: "n1", Name: "lan", Scope: "local"}
-		n.Options = map[string]string{"policy": "closed"}
-		p := Plugin{outdated: map[string][]attachment{n.ID: nil}}
-		p.Networks = []status.Network{{ID: n.ID}}
+		n := engine.Network{ID: "n1", Name: "lan", Scope: "local",
+			Options: map[string]string{"policy": "closed"}}
+		p := Plugin{outdated: map[string][]attachment{n.ID: nil},
+			Networks: []status.Network{{ID: n.ID}}}
 		edit(&p, &n)
 		if got := (Facts{}).adviseNewSubnet(p, n, change); !strings.HasSuffix(got, want) {
 			t.Errorf("%q does not end with %q", got, want)

@@ -38,8 +38,8 @@ func TestWholeLANWithDHCPServerIsReported(t *testing.T) {
 		n := engine.Network{ID: "n", Name: "lan", Driver: "weft"}
 		n.IPAM.Driver = "weft"
 		n.IPAM.Config = []engine.Subnet{{Subnet: "192.168.1.0/24"}}
-		p := Plugin{Settings: map[string]string{"socket": "/run/weft.sock"}}
-		p.Networks = []status.Network{{ID: "n", Mode: "macvlan", Link: "eth0"}}
+		p := Plugin{Settings: map[string]string{"socket": "/run/weft.sock"},
+			Networks: []status.Network{{ID: "n", Mode: "macvlan", Link: "eth0"}}}
 		f := Facts{Plugins: []Plugin{p}, Engine: &engine.Engine{Networks: []engine.Network{n}}}
 		f.Host.Links = []link{{Name: "eth0", Lease: lease}}
 		c.change(&f)

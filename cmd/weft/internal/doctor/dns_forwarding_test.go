@@ -17,7 +17,7 @@ func sandboxFacts(version string) Facts {
 	p.Networks = []status.Network{{ID: "sandbox", Options: map[string]string{"egress_allow": "pypi.org"}}}
 	e := &engine.Engine{
 		Version:    version,
-		Networks:   []engine.Network{{ID: "sandbox"}, {ID: "overlay"}, {ID: "db", Settings: engine.Settings{Internal: true}}},
+		Networks:   []engine.Network{{ID: "sandbox"}, {ID: "overlay"}, {ID: "db", Internal: true}},
 		Containers: []engine.Container{{ID: "app", Name: "app", Endpoints: []engine.Endpoint{{ID: "e1", Network: "sandbox"}}}},
 	}
 	return Facts{Engine: e, Plugins: []Plugin{p}, containerDNS: map[string]explain.DNSSettings{"app": {OnlyEmbedded: true, HasOwnServers: true}}}

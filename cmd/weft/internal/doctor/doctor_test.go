@@ -176,8 +176,8 @@ func TestPrintFormatsAndCountsFindings(t *testing.T) {
 		{nil, "nothing is wrong\nchecked: all\n"},
 		{
 			[]health.Finding{
-				{Kind: health.Kind{Severity: health.Error, Title: "it broke", Follows: "no traffic", Do: "mend it"}, Subject: "host a\x1b[2J", Detail: "x"},
-				{Kind: health.Kind{Severity: health.Note, Title: "t", Follows: "f", Do: "d"}},
+				{Severity: health.Error, Title: "it broke", Follows: "no traffic", Do: "mend it", Subject: "host a\x1b[2J", Detail: "x"},
+				{Severity: health.Note, Title: "t", Follows: "f", Do: "d"},
 			},
 			"ERROR: host a?[2J: it broke (x)\n  so: no traffic\n  do: mend it\n\nNOTE: t\n  so: f\n  do: d\n\n1 error, 1 note\nchecked: all\n",
 		},

@@ -17,7 +17,7 @@ import (
 func TestEgressGatewayBypassIsReported(t *testing.T) {
 	p := Plugin{Host: hoststatus.Empty()}
 	p.Networks = []status.Network{{ID: "private", Options: map[string]string{"egress": "group:vpn"}}}
-	e := &engine.Engine{Networks: []engine.Network{{ID: "private"}, {ID: "outside"}, {ID: "db", Settings: engine.Settings{Internal: true}}}}
+	e := &engine.Engine{Networks: []engine.Network{{ID: "private"}, {ID: "outside"}, {ID: "db", Internal: true}}}
 	for name, second := range map[string]string{"vpn": "outside", "web": "outside", "app": "db"} {
 		c := engine.Container{Name: name}
 		for _, n := range []string{"private", second} {

@@ -4,14 +4,13 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/remedy"
 )
 
 func TestEachFindingIsAdvisedForItsOwnPlugin(t *testing.T) {
 	plugin := func(version string, in remedy.Installation) Plugin {
-		return Plugin{Host: hoststatus.Host{Version: version, Installation: in}}
+		return Plugin{Version: version, Installation: in}
 	}
 	f := Facts{Version: "1.2.0", Plugins: []Plugin{
 		plugin("1.2.0", remedy.Installation{Plugin: "current"}),

@@ -36,8 +36,8 @@ func TestDroppedOptionsAreWarningIfFileAsksForDHCP(t *testing.T) {
 		n.Labels.ComposeProject = "shop"
 		n.Labels.ComposeNetwork = "lan"
 		n.Labels.ComposeVersion = c.version
-		p := Plugin{Socket: "/plugins/id/propagated-mount/admin.sock"}
-		p.Networks = []status.Network{{ID: "n", Mode: "macvlan", Link: "eth0", Subnets: []status.Subnet{{Pool: netip.MustParsePrefix("192.168.1.0/24")}}}}
+		p := Plugin{Socket: "/plugins/id/propagated-mount/admin.sock",
+			Networks: []status.Network{{ID: "n", Mode: "macvlan", Link: "eth0", Subnets: []status.Subnet{{Pool: netip.MustParsePrefix("192.168.1.0/24")}}}}}
 		got := checkLostIPAMOptions(Facts{
 			Engine: &engine.Engine{Networks: []engine.Network{n}}, Drivers: map[string]string{"id": n.Driver},
 			Plugins: []Plugin{p}, Projects: []Project{{Project: files}},
@@ -71,8 +71,8 @@ func TestIPAMOptionsThatDidNotReachWeftAreReported(t *testing.T) {
 		n.IPAM.Driver = c.ipam
 		n.IPAM.Options = c.options
 		n.IPAM.Config = []engine.Subnet{{Subnet: "192.168.1.0/24", IPRange: c.ipRange}}
-		p := Plugin{Settings: map[string]string{"socket": "/run/weft.sock"}}
-		p.Networks = []status.Network{{ID: "n", Mode: c.mode}}
+		p := Plugin{Settings: map[string]string{"socket": "/run/weft.sock"},
+			Networks: []status.Network{{ID: "n", Mode: c.mode}}}
 		got := checkLostIPAMOptions(Facts{Plugins: []Plugin{p}, Engine: &engine.Engine{Networks: []engine.Network{n}}})
 		if len(got) != min(len(c.want), 1) || len(got) == 1 && got[0].Code != c.want {
 			t.Errorf("%+v: got %+v", c, got)

@@ -26,8 +26,8 @@ func TestMisinterpretedIPAMOptionsAndHostNamesAreReported(t *testing.T) {
 		n := engine.Network{ID: "n", Name: "lan", Driver: "weft"}
 		key, value, _ := strings.Cut(c.option, "=")
 		n.Options, n.IPAM.Driver, n.IPAM.Options = map[string]string{"parent": c.parent}, "weft", map[string]string{key: value}
-		p := Plugin{Settings: map[string]string{"socket": "/run/weft.sock"}}
-		p.Networks = []status.Network{{ID: "n", Link: "eth0"}}
+		p := Plugin{Settings: map[string]string{"socket": "/run/weft.sock"},
+			Networks: []status.Network{{ID: "n", Link: "eth0"}}}
 		if c.leasedOn != "" {
 			lease := leases.LeaseStatus{Address: netip.MustParseAddr("10.0.0.9"), ClientIDText: c.clientID}
 			p.Pools = []poolstatus.Pool{{DHCP: &leases.Status{Link: c.leasedOn, Leases: []leases.LeaseStatus{lease}}}}

@@ -9,8 +9,8 @@ import (
 
 func TestPolicyByCommandGetsComposeLines(t *testing.T) {
 	const policy = "policy=closed\nallow lan -> * tcp 80\n"
-	p := Plugin{Policies: map[string]string{"set": policy, "options": policy, "opened": "policy=open\n"}}
-	p.Networks = []status.Network{{ID: "set", PolicyByCommand: true}, {ID: "options"}, {ID: "opened", PolicyByCommand: true}}
+	p := Plugin{Policies: map[string]string{"set": policy, "options": policy, "opened": "policy=open\n"},
+		Networks: []status.Network{{ID: "set", PolicyByCommand: true}, {ID: "options"}, {ID: "opened", PolicyByCommand: true}}}
 	list := checkPoliciesByCommand(Facts{Plugins: []Plugin{p}})
 	if len(list) != 1 || list[0].ID != "set" {
 		t.Fatalf("findings: %v", list)

@@ -33,7 +33,7 @@ func TestRulesWithoutEffectAreReported(t *testing.T) {
 		x.network.ID = "shop"
 		p := Plugin{Host: hoststatus.Empty(), Policies: map[string]string{"shop": x.policy}}
 		p.Networks = []status.Network{x.network}
-		e := &engine.Engine{Networks: []engine.Network{{ID: "shop", Settings: engine.Settings{Options: map[string]string{"deny": x.deny}}}}}
+		e := &engine.Engine{Networks: []engine.Network{{ID: "shop", Options: map[string]string{"deny": x.deny}}}}
 		var found []health.Finding
 		for _, finding := range (Facts{Engine: e, Plugins: []Plugin{p}}).Findings() {
 			if finding.ID == "shop" {

@@ -34,9 +34,9 @@ func TestRenamedContainerIsFoundByAddressPortsOrExitTime(t *testing.T) {
 		"not renamed":              {names: []poolstatus.Name{released("old", time.Second), released("new", time.Second)}},
 		"a successor has the name": {names: []poolstatus.Name{{Name: "successor", Address: address, Held: true}}},
 	} {
-		p := Plugin{Socket: "/var/lib/docker/plugins/id/propagated-mount/admin.sock"}
-		p.Pools = []poolstatus.Pool{{Pool: "10.1.0.0/24", Names: c.names}}
-		p.Endpoints = []status.Endpoint{{ID: "e1", PublishedFor: c.publishedFor}}
+		p := Plugin{Socket: "/var/lib/docker/plugins/id/propagated-mount/admin.sock",
+			Pools:     []poolstatus.Pool{{Pool: "10.1.0.0/24", Names: c.names}},
+			Endpoints: []status.Endpoint{{ID: "e1", PublishedFor: c.publishedFor}}}
 		renamed := engine.Container{ID: "c1", Name: "new", Endpoints: []engine.Endpoint{{ID: "e1", NetworkName: "apps", IPv4: address}}}
 		f := Facts{
 			Plugins: []Plugin{p}, Drivers: map[string]string{"id": "weft:latest"},

@@ -19,9 +19,9 @@ import (
 
 // swarmNodeFacts returns a node with the endpoint "local" on the swarm's network green.
 func swarmNodeFacts() Facts {
-	p := Plugin{Socket: "/plugins/p1/propagated-mount/admin.sock", Settings: map[string]string{"SCOPE": "global"}}
-	p.Networks = []status.Network{{ID: "n1"}}
-	p.Endpoints = []status.Endpoint{{ID: "local"}}
+	p := Plugin{Socket: "/plugins/p1/propagated-mount/admin.sock", Settings: map[string]string{"SCOPE": "global"},
+		Networks:  []status.Network{{ID: "n1"}},
+		Endpoints: []status.Endpoint{{ID: "local"}}}
 	return Facts{
 		Now: time.Now(), Plugins: []Plugin{p}, Drivers: map[string]string{"p1": "weft-swarm:latest"},
 		Engine: &engine.Engine{Networks: []engine.Network{{ID: "n1", Name: "green", Scope: "swarm", Driver: "weft-swarm:latest"}}},
@@ -71,8 +71,8 @@ func TestUnallocatedNetworkGetsOnlyItsOwnRefusal(t *testing.T) {
 		"just created":       {0, "IpamDriver.RequestPool", ""},
 	} {
 		f := swarmNodeFacts()
-		n := engine.Network{ID: "n2", Name: "red", Scope: "swarm"}
-		n.Created = f.Now.Add(-c.age)
+		n := engine.Network{ID: "n2", Name: "red", Scope: "swarm",
+			Created: f.Now.Add(-c.age)}
 		f.Engine.Networks = append(f.Engine.Networks, n)
 		f.Plugins[0].Log = []logs.Line{{Time: f.Now.Add(-time.Second), Text: "warning: call failed: no (really) (call=" + c.fields + ")"}}
 		wantOnlyCode(t, name, checkUnallocatedNetworks(f), c.want)

@@ -179,7 +179,7 @@ func (p *pictureBuilder) host(name string, h hoststatus.Host) {
 }
 
 func (p *pictureBuilder) network(n status.Network, h hoststatus.Host) {
-	v := &Network{Item: Item{ID: "network " + n.ID, State: OK}, Host: here, Mode: n.Mode}
+	v := &Network{ID: "network " + n.ID, State: OK, Host: here, Mode: n.Mode}
 	var pools []string
 	for _, s := range n.Subnets {
 		pools = append(pools, s.Pool.String())
@@ -224,7 +224,7 @@ func (p *pictureBuilder) network(n status.Network, h hoststatus.Host) {
 }
 
 func (p *pictureBuilder) endpoint(e status.Endpoint) {
-	v := &Endpoint{Item: Item{ID: e.ID, State: OK}, Host: here, Network: "network " + e.Network, MAC: e.MAC.String(), Addresses: []netip.Addr{}}
+	v := &Endpoint{ID: e.ID, State: OK, Host: here, Network: "network " + e.Network, MAC: e.MAC.String(), Addresses: []netip.Addr{}}
 	v.Name = text(e.Container)
 	v.vni = p.vnis[e.Network]
 	v.Leases = p.leases.of(e, p.links[e.Network])
@@ -304,7 +304,7 @@ func (p *pictureBuilder) report(a cluster.Advertisement) {
 	}
 	local := p.overlays[a.VNI] // Hosts do not advertise the names of networks.
 	n := &Network{
-		Item: Item{ID: fmt.Sprintf("network %s %d", a.Host, a.VNI), Name: cmp.Or(text(local.Name), wire(a.VNI)), State: OK},
+		ID: fmt.Sprintf("network %s %d", a.Host, a.VNI), Name: cmp.Or(text(local.Name), wire(a.VNI)), State: OK,
 		Host: "host " + a.Host, Mode: "overlay", Wire: wire(a.VNI),
 		Subnets: text(hoststatus.PoolName(strings.Join(subnets, ", "), local.Tenant())),
 	}
@@ -318,7 +318,7 @@ func (p *pictureBuilder) report(a cluster.Advertisement) {
 	p.Networks = append(p.Networks, n)
 	for _, e := range a.Endpoints[:drawn-1] {
 		v := &Endpoint{
-			Item: Item{ID: fmt.Sprintf("%s %s", n.ID, e.MAC), State: OK, vni: a.VNI},
+			ID: fmt.Sprintf("%s %s", n.ID, e.MAC), State: OK, vni: a.VNI,
 			Host: n.Host, Network: n.ID, MAC: e.MAC.String(), Addresses: append([]netip.Addr{}, e.Addrs...),
 		}
 		if len(e.Names) > 0 {

@@ -48,7 +48,7 @@ func TestPlaceholderPoolIsRestoredInItsFamily(t *testing.T) {
 func TestContainerWithoutIPv6LeaseDoesNotShowSubnet(t *testing.T) {
 	var n Network
 	for _, a := range []string{"fec0:7766:1::9", "fd00::9"} {
-		n.Containers = append(n.Containers, Container{Endpoint: engine.Endpoint{IPv6: netip.MustParseAddr(a), Bits6: 64}})
+		n.Containers = append(n.Containers, Container{IPv6: netip.MustParseAddr(a), Bits6: 64})
 	}
 	if got := n.subnet("::/0"); got != "fd00::/64" {
 		t.Errorf("subnet %s", got)

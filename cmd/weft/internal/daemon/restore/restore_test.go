@@ -353,7 +353,7 @@ func TestLostListsWeftNetworksOldestFirst(t *testing.T) {
 func TestDuplicateAddressesGetARemedy(t *testing.T) {
 	on := func(name, addr, chosen string) Container {
 		config := engine.FixedAddresses{IPv4Address: chosen}
-		return Container{Name: name, Endpoint: engine.Endpoint{IPv4: netip.MustParseAddr(addr), Bits4: 24, IPAMConfig: config}}
+		return Container{Name: name, IPv4: netip.MustParseAddr(addr), Bits4: 24, IPAMConfig: config}
 	}
 	n := Network{Containers: []Container{
 		on("old", "10.0.0.9", ""), on("alone", "10.0.0.8", ""), on("new", "10.0.0.9", "10.0.0.9"),
@@ -391,7 +391,7 @@ func TestRestoreEndsWithLastBatchOrFailure(t *testing.T) {
 	} {
 		f := &fake{refuse: c.refuse}
 		r := Restorer{Call: f.call, Driver: func(string) (Driver, error) { return f, nil }}
-		_, err := r.Network(t.Context(), Network{Network: engine.Network{ID: "n", Driver: "weft"}, Plugin: "weft", More: c.more})
+		_, err := r.Network(t.Context(), Network{ID: "n", Driver: "weft", Plugin: "weft", More: c.more})
 		if (err != nil) != (c.refuse != "") || f.restoring != c.restoring {
 			t.Errorf("%+v: restoring is %t, error %v", c, f.restoring, err)
 		}

@@ -58,11 +58,11 @@ func TestSelfTestRefusesSwarmAllocatedNetworks(t *testing.T) {
 // container's endpoint stays.
 func TestRecoverRemovesStaleTestEndpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := hoststatus.Host{Phase: hoststatus.Serving, Pools: []poolstatus.Pool{{ID: "a", Pool: "10.0.0.0/24"}}}
-		h.Endpoints = []status.Endpoint{
-			{ID: newID(), Network: "n", Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.9/24")}},
-			{ID: "container", Network: "n"},
-		}
+		h := hoststatus.Host{Phase: hoststatus.Serving, Pools: []poolstatus.Pool{{ID: "a", Pool: "10.0.0.0/24"}},
+			Endpoints: []status.Endpoint{
+				{ID: newID(), Network: "n", Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.9/24")}},
+				{ID: "container", Network: "n"},
+			}}
 		var calls []string
 		ts := &Trials{
 			Host: func(context.Context) (hoststatus.Host, error) { return h, nil },
@@ -89,8 +89,8 @@ func TestRecoverRemovesStaleTestEndpoints(t *testing.T) {
 }
 
 func TestIsolatedContainersAreNotPingTargets(t *testing.T) {
-	h := hoststatus.Host{}
-	h.Endpoints = []status.Endpoint{{ID: "web", Network: "n", State: "up", Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")}}}
+	h := hoststatus.Host{
+		Endpoints: []status.Endpoint{{ID: "web", Network: "n", State: "up", Addrs: []netip.Prefix{netip.MustParsePrefix("10.0.0.2/24")}}}}
 	for option, want := range map[string]int{"": 1, "enable_icc=false": 0, "macvlan_mode=private": 0, "macvlan_mode=bridge": 1} {
 		name, value, _ := strings.Cut(option, "=")
 		n := status.Network{ID: "n", Options: map[string]string{name: value}}

@@ -82,7 +82,7 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 }
 
 func newCollector(src Sources, q Question) *collector {
-	c := &collector{say: src.Say, Facts: Facts{Port: q.Port, UDP: q.UDP, behindPort: q.behindPort, Plugin: src.Plugin, Seen: map[Where][]nettrace.Seen{}}}
+	c := &collector{say: src.Say, Port: q.Port, UDP: q.UDP, behindPort: q.behindPort, Plugin: src.Plugin, Seen: map[Where][]nettrace.Seen{}}
 	c.lookedUp = q.resolved.IsValid()
 	c.timeouts = src.Timeouts
 	c.policies = src.Policies

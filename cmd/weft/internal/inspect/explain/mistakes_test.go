@@ -35,7 +35,7 @@ func TestMissingGatewayIsNamedOnlyAsAQuestion(t *testing.T) {
 		"or connect it":                 {running("vpn", "outside")},
 	} {
 		e := &engine.Engine{Containers: containers, Networks: []engine.Network{
-			{ID: "private", Name: "private"}, {ID: "outside"}, {ID: "db", Settings: engine.Settings{Internal: true}},
+			{ID: "private", Name: "private"}, {ID: "outside"}, {ID: "db", Internal: true},
 		}}
 		wantText(t, MissingGatewayAdvice(e, status.Network{ID: "private", Options: map[string]string{"egress": "container:vpn"}}, nil), want)
 	}

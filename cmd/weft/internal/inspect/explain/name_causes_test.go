@@ -16,7 +16,7 @@ func endpointOn(network string) []engine.Endpoint {
 
 func failedLookup() *lookup {
 	sender := &engine.Container{Name: "a", Endpoints: endpointOn("blue")}
-	return &lookup{Result: stubresolver.Result{Status: stubresolver.NotFound}, name: "b", sender: sender, embedded: true}
+	return &lookup{Status: stubresolver.NotFound, name: "b", sender: sender, embedded: true}
 }
 
 func TestUnresolvedContainerNameGetsItsRemedy(t *testing.T) {

@@ -109,7 +109,7 @@ func TestMissingFeaturesMatchWhatKernelCanCreate(t *testing.T) {
 		t.Fatal(err)
 	}
 	lacking := read(t, t.TempDir()).Lacks
-	err = h.LinkAdd(&netlink.Dummy{LinkAttrs: netlink.LinkAttrs{Name: "d"}}) // LAN networks without a parent use a dummy link
+	err = h.LinkAdd(&netlink.Dummy{Name: "d"}) // LAN networks without a parent use a dummy link
 	if got := slices.ContainsFunc(lacking, func(f Feature) bool { return f.Name == "dummy" }); got != errors.Is(err, unix.EOPNOTSUPP) {
 		t.Errorf("dummy: lacking %t, but creating one: %v", got, err)
 	}

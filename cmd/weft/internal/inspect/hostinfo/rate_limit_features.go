@@ -24,8 +24,8 @@ func missingForRateLimits(tc trafficControl, link int) (list []Feature) {
 		return append(list, Feature{"sch_ingress", "rate_out"})
 	}
 	err = tc.FilterAdd(&netlink.U32{
-		FilterAttrs: netlink.FilterAttrs{LinkIndex: link, Parent: netlink.HANDLE_MIN_INGRESS, Priority: 1, Protocol: unix.ETH_P_ALL},
-		Actions:     []netlink.Action{netlink.NewMirredAction(link)},
+		LinkIndex: link, Parent: netlink.HANDLE_MIN_INGRESS, Priority: 1, Protocol: unix.ETH_P_ALL,
+		Actions: []netlink.Action{netlink.NewMirredAction(link)},
 	})
 	if unsupported(err) {
 		list = append(list, Feature{"cls_u32 or act_mirred", "rate_out"})

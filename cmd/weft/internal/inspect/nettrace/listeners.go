@@ -22,8 +22,8 @@ func listeners(dir string) ([]Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list sockets: %w", err)
 	}
-	tcp4, errTCP4 := proc.NetTCP()
-	tcp6, errTCP6 := proc.NetTCP6()
+	tcp4, errTCP4 := proc.NetTCP()  //nolint:staticcheck // The advised netlink needs the module tcp_diag.
+	tcp6, errTCP6 := proc.NetTCP6() //nolint:staticcheck // The same holds for IPv6.
 	udp4, errUDP4 := proc.NetUDP()
 	udp6, errUDP6 := proc.NetUDP6()
 	for _, err := range []error{errTCP4, errTCP6, errUDP4, errUDP6} {

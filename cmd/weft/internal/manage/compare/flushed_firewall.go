@@ -15,6 +15,7 @@ func (sc Scope) CheckWayBack(info engine.Info) error {
 	if !sc.Undo || !sc.LacksDockersChains(info) {
 		return nil
 	}
+	//nolint:staticcheck // The message begins with a name.
 	return errors.New(ChainsAreMissing + ", so Docker cannot create a network; first restart Docker, which restarts its containers, " +
 		"and opens the published ports that you close in INPUT")
 }

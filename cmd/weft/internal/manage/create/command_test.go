@@ -128,8 +128,8 @@ func TestMacvlanWarnsOfFilteringHypervisor(t *testing.T) {
 }
 
 func TestExistingNetworkMustMatch(t *testing.T) {
-	n := engine.Network{Name: "blue", Driver: "weft:latest"}
-	n.Options = map[string]string{"mode": "macvlan", "parent": "br0"}
+	n := engine.Network{Name: "blue", Driver: "weft:latest",
+		Options: map[string]string{"mode": "macvlan", "parent": "br0"}}
 	n.IPAM.Options = map[string]string{"range": "192.168.1.200-220"}
 	c := testCommand()
 	c.Networks = []engine.Network{n}

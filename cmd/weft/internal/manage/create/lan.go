@@ -197,7 +197,7 @@ func namedLAN(host hostinfo.Topology, parent string, wanted netip.Addr, advice s
 	i := find(parent)
 	if i < 0 {
 		if m := vlanName.FindStringSubmatch(parent); m != nil && find(m[1]) >= 0 {
-			return lan{Link: hostinfo.Link{Name: parent}, newVLAN: true}, nil
+			return lan{Name: parent, newVLAN: true}, nil
 		}
 		return lan{}, argumentErrorf("--parent %s: no such interface; %s", parent, advice)
 	}

@@ -22,7 +22,7 @@ func TestSecretGetsItsValueFromEnvFilesOfIncludedProject(t *testing.T) {
 			"a.env": "WEFT_TEST_SECRET=a", "b.env": "WEFT_TEST_SECRET=${WEFT_TEST_SECRET}b",
 		})
 		p := Plan{options: Options{Env: noEnv}, files: projectFiles{base: []string{"compose.yaml"}}}
-		got, _ := p.variableOf(serviceFile{fileSource: fileSource{Environment: "WEFT_TEST_SECRET"}, kind: "secret", name: "password"})
+		got, _ := p.variableOf(serviceFile{Environment: "WEFT_TEST_SECRET", kind: "secret", name: "password"})
 		if got != want {
 			t.Errorf("%q: got %q, want %q", project, got, want)
 		}

@@ -12,7 +12,7 @@ import (
 func TestNoteNamesClosedLANNetworkWithIPv6(t *testing.T) {
 	var f Facts
 	add := func(name string, hasIPv6 bool, egress record.Egress, options map[string]string) {
-		f.Networks = append(f.Networks, engine.Network{ID: name, Name: name, Settings: engine.Settings{EnableIPv6: hasIPv6, Options: options}})
+		f.Networks = append(f.Networks, engine.Network{ID: name, Name: name, EnableIPv6: hasIPv6, Options: options})
 		f.Status.Networks = append(f.Status.Networks, status.Network{ID: name, Egress: egress})
 	}
 	onLAN := map[string]string{"parent": "eth0"}

@@ -25,8 +25,8 @@ func TestNotesNameWhatNeedsAPassword(t *testing.T) {
 		{settings.Values{"SCOPE": "global", "SECRET": "x"}, "ipsec", ""},
 		{settings.Values{"SCOPE": "global", "ENCRYPT": "true"}, "", "new networks are refused"},
 	} {
-		n := engine.Network{Name: "green"}
-		n.Options = map[string]string{"encrypted": c.encrypted}
+		n := engine.Network{Name: "green",
+			Options: map[string]string{"encrypted": c.encrypted}}
 		f := Facts{Settings: c.settings, Networks: []engine.Network{n}}
 		got := strings.Join(append(findClusterWithoutPassword(f), findSwarmEncryptionWithoutPassword(f)...), "\n")
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
@@ -44,8 +44,8 @@ func TestNotesNameKeysFromBeforePassword(t *testing.T) {
 		{"x", "@192.0.2.1", 0},
 		{"", "aa@192.0.2.1", 0},
 	} {
-		n := engine.Network{Name: "green"}
-		n.Options = map[string]string{"weft.join": c.join}
+		n := engine.Network{Name: "green",
+			Options: map[string]string{"weft.join": c.join}}
 		f := Facts{Settings: settings.Values{"SCOPE": "global", "SECRET": c.secret}, Networks: []engine.Network{n}}
 		if got := findKeysFromBeforePassword(f); len(got) != c.want {
 			t.Errorf("%+v: got %q", c, got)

@@ -31,7 +31,7 @@ func TestNotesNameFurtherNetworksBehindEgressGateway(t *testing.T) {
 		}
 		f := Facts{Engine: &engine.Engine{}, GatewayMembers: []engine.Container{app}}
 		for _, name := range []string{"private", "proxy", "db", "bridge"} {
-			f.Engine.Networks = append(f.Engine.Networks, engine.Network{ID: name, Name: name, Settings: engine.Settings{Internal: name == "db"}})
+			f.Engine.Networks = append(f.Engine.Networks, engine.Network{ID: name, Name: name, Internal: name == "db"})
 		}
 		f.Networks = f.Engine.Networks[:2]
 		f.Status.Networks = []status.Network{

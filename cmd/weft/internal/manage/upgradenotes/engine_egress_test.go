@@ -13,8 +13,8 @@ import (
 
 // overlayWithEngineEgress returns a host with one overlay. Its options are words such as policy=closed.
 func overlayWithEngineEgress(policy, options string) Facts {
-	n := engine.Network{ID: "b1", Name: "blue"}
-	n.Options = map[string]string{}
+	n := engine.Network{ID: "b1", Name: "blue",
+		Options: map[string]string{}}
 	for word := range strings.FieldsSeq(options) {
 		key, value, _ := strings.Cut(word, "=")
 		n.Options[key] = value

@@ -24,8 +24,8 @@ func TestNoteNamesOnlyPoliciesThatAPublicPrefixCloses(t *testing.T) {
 		{"policy=closed; allow lan -> web", "2a00:1::5/64", true, false},
 		{"policy=closed; allow lan,internet -> web", "2a00:1::5/64", true, false},
 	} {
-		n := engine.Network{ID: "n1", Name: "iot"}
-		n.EnableIPv6 = c.ipv6
+		n := engine.Network{ID: "n1", Name: "iot",
+			EnableIPv6: c.ipv6}
 		notes := findClosedOnLinkPrefixes(Facts{
 			Networks: []engine.Network{n}, Policies: []matrix.Network{{ID: "n1", Policy: c.policy}},
 			Links: []hostinfo.Link{{Addrs: []netip.Prefix{netip.MustParsePrefix(c.address)}}},

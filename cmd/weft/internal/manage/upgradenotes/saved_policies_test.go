@@ -12,8 +12,8 @@ import (
 )
 
 func TestUpgradeNamesPoliciesThatWillReturn(t *testing.T) {
-	n := engine.Network{ID: "n", Name: "shop"}
-	n.Options = map[string]string{"policy": "closed", "allow": "lan -> * tcp 80,81"}
+	n := engine.Network{ID: "n", Name: "shop",
+		Options: map[string]string{"policy": "closed", "allow": "lan -> * tcp 80,81"}}
 	for allowed, want := range map[string]string{"80": "gets that policy back", "80,82": "refuses its containers", "80,81": "", "80-90": ""} {
 		p := matrix.Network{ID: "n", Policy: "policy=closed\nallow lan -> * tcp " + allowed, Set: time.Unix(1, 0)}
 		got := strings.Join(findPoliciesThatReturn(Facts{Networks: []engine.Network{n}, Policies: []matrix.Network{p}}), "\n")

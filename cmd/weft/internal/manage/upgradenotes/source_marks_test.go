@@ -9,8 +9,8 @@ import (
 )
 
 func TestNotesNameSandboxOnlyOnHostWithTPROXY(t *testing.T) {
-	sandbox := engine.Network{Name: "agents"}
-	sandbox.Options = map[string]string{"egress_allow": "pypi.org"}
+	sandbox := engine.Network{Name: "agents",
+		Options: map[string]string{"egress_allow": "pypi.org"}}
 	for name, c := range map[string]struct {
 		iptables, nftables string
 		want               int

@@ -24,23 +24,21 @@ func example() Host {
 	id := strings.Repeat("ab", 32)
 	return Host{
 		Version: "1.0", Commit: "c", Phase: "serving", Now: at.Add(3 * time.Minute),
-		Status: status.Status{
-			Networks: []status.Network{{
-				ID: id, Mode: "bridge", Link: "wfababababab", Egress: "driver", MTU: 1500, Endpoints: 1, Created: at,
-				Subnets: []status.Subnet{{Pool: netip.MustParsePrefix("10.1.0.0/24"), Gateway: "10.1.0.1"}, {Pool: netip.MustParsePrefix("fd00::/64")}},
-				Options: map[string]string{"host_access": "true", "gateway_mode_ipv4": "routed"},
-			}},
-			Endpoints: []status.Endpoint{{
-				ID: "cd" + id, Network: id, Link: "wfv1", State: "up", Created: at,
-				Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/24"), netip.MustParsePrefix("fd00::2/64")},
-				MAC:   [6]byte{2, 0, 0, 0, 0, 1},
-				Ports: []status.Port{
-					{Proto: "tcp", Host: "0.0.0.0:8080", Container: netip.MustParseAddrPort("10.1.0.2:80")},
-					{Proto: "udp", Container: netip.MustParseAddrPort("[fd00::2]:53")},
-				},
-			}},
-			Drift: status.Drift{Checked: at, Error: "bridge wfx: busy", Repaired: []string{"made bridge wfababababab"}, RepairedAt: at},
-		},
+		Networks: []status.Network{{
+			ID: id, Mode: "bridge", Link: "wfababababab", Egress: "driver", MTU: 1500, Endpoints: 1, Created: at,
+			Subnets: []status.Subnet{{Pool: netip.MustParsePrefix("10.1.0.0/24"), Gateway: "10.1.0.1"}, {Pool: netip.MustParsePrefix("fd00::/64")}},
+			Options: map[string]string{"host_access": "true", "gateway_mode_ipv4": "routed"},
+		}},
+		Endpoints: []status.Endpoint{{
+			ID: "cd" + id, Network: id, Link: "wfv1", State: "up", Created: at,
+			Addrs: []netip.Prefix{netip.MustParsePrefix("10.1.0.2/24"), netip.MustParsePrefix("fd00::2/64")},
+			MAC:   [6]byte{2, 0, 0, 0, 0, 1},
+			Ports: []status.Port{
+				{Proto: "tcp", Host: "0.0.0.0:8080", Container: netip.MustParseAddrPort("10.1.0.2:80")},
+				{Proto: "udp", Container: netip.MustParseAddrPort("[fd00::2]:53")},
+			},
+		}},
+		Drift: status.Drift{Checked: at, Error: "bridge wfx: busy", Repaired: []string{"made bridge wfababababab"}, RepairedAt: at},
 		Pools: []poolstatus.Pool{
 			{
 				ID: "x", Space: "weft-local", Pool: "10.1.0.0/24", SubPool: "10.1.0.128/25", MoreSubPools: []string{"10.1.0.0/26", "10.1.0.64/26"},

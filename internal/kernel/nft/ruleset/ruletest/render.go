@@ -200,7 +200,7 @@ func (t Table) render(r Rule) string {
 		case *expr.Payload:
 			p.payload(e)
 		case *expr.Immediate:
-			p.regs[e.Register] = symbol{field: field{typ: "raw"}, constant: e.Data}
+			p.regs[e.Register] = symbol{typ: "raw", constant: e.Data}
 		case *expr.Numgen:
 			if e.Type == unix.NFT_NG_INCREMENTAL && e.Modulus == 1 {
 				p.regs[e.Register] = symbol{field: field{fmt.Sprint("numgen inc mod 1 offset ", e.Offset), "iface_index"}}
