@@ -146,15 +146,28 @@ func (c *Client) transport(url string) (t *http.Transport, base, secret string, 
 	}
 	file := filepath.Join("servers", name)
 	text, err := input.ReadFile(filepath.Join(c.Dir, file+".token"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return t, "", "", unreadableFile(name+".token", err)
+	}
 	secret = strings.TrimSpace(string(text))
-	if err != nil || secret == "" || strings.ContainsFunc(secret, unicode.IsControl) {
+	if secret == "" || strings.ContainsFunc(secret, unicode.IsControl) {
 		return t, "", "", fmt.Errorf("no token; write it, as one line of ASCII,%s.token in weft's state directory", errtext.ToServerFile+name)
 	}
 	if text, err = input.ReadFile(filepath.Join(c.Dir, file+".crt")); !errors.Is(err, fs.ErrNotExist) {
+		if err != nil {
+			return t, "", "", unreadableFile(name+".crt", err)
+		}
 		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
 		if !t.TLSClientConfig.RootCAs.AppendCertsFromPEM(text) {
 			return t, "", "", fmt.Errorf("%s.crt in weft's state directory has no certificate; write the CA's in PEM form, or remove the file", file)
 		}
 	}
 	return t, strings.TrimSuffix(url, "/"), secret, nil
+}
+
+// unreadableFile returns the error about a token or a certificate that input.ReadFile has refused. It leaves out the
+// file's path inside the plugin, which users do not know.
+func unreadableFile(name string, err error) error {
+	cause := cmp.Or(errors.Unwrap(err), err)
+	return fmt.Errorf("cannot read what was written%s in weft's state directory: %w", errtext.ToServerFile+name, cause)
 }
