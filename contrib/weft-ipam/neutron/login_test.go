@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/input/inputtest"
 )
 
@@ -63,6 +64,8 @@ func TestLoginAcceptsOpenrcAndCloudsYAML(t *testing.T) {
 		{env: "OS_CLOUD=bare" + file + marked, asked: `"id":"c1"`},
 		{env: openrc + marked, asked: `"name":"weft"`},
 		{env: "OS_CLOUD=lab" + file + " OS_CACERT=" + write("none"), fails: "has no certificate"},
+		{env: "OS_CLOUD=lab" + file + " OS_CACERT=" + write(cert+strings.Repeat("\n", input.MaxFileSize)), fails: "larger than 4 MiB"},
+		{env: "OS_CLOUD=lab OS_CLIENT_CONFIG_FILE=" + write("c\x00l\x00"), fails: "UTF-16 without a byte order mark"},
 		{env: "OS_CLOUD=lax" + file, fails: "replace verify: false"},
 		{env: openrc + "OS_PASSWORD=sesame2", fails: "status 401: Who are you?"},
 		{env: openrc + "OS_CACERT=", fails: "certificate"},
@@ -73,7 +76,9 @@ func TestLoginAcceptsOpenrcAndCloudsYAML(t *testing.T) {
 		{url: strings.Replace(s.URL, "//", "//weft:sesame@", 1), fails: "without a password"},
 	} {
 		logins.Store(0)
-		got, err := Open(t.Context(), Config{URL: c.url}, environment(strings.Fields(c.env)...))
+		env := environment(strings.Fields(c.env)...)
+		t.Setenv("OS_CACERT", env("OS_CACERT")) // Gophercloud reads it from the process.
+		got, err := Open(t.Context(), Config{URL: c.url}, env)
 		if c.fails != "" {
 			if err == nil || !strings.Contains(err.Error(), c.fails) || strings.Contains(err.Error(), "sesame") {
 				t.Errorf("%s: error %v, want %q and no password", c.env, err, c.fails)
