@@ -93,7 +93,7 @@ type overrideDriver struct {
 // driversIn returns the drivers that a file names, by the network's key.
 func driversIn(text string) map[string]overrideDriver {
 	var file struct{ Networks map[string]overrideDriver }
-	_ = yaml.Unmarshal([]byte(text), &file) // Compose reports a file that it cannot parse.
+	decodeFile(text, &file)
 	return file.Networks
 }
 
@@ -142,7 +142,7 @@ func hasWeftOptions(text, key string) bool {
 			Options map[string]any `json:"driver_opts"`
 		}
 	}
-	_ = yaml.Unmarshal([]byte(text), &file) // Compose reports a file that it cannot parse.
+	decodeFile(text, &file)
 	return slices.ContainsFunc(sortedKeys(file.Networks[key].Options), func(option string) bool {
 		return !strings.HasPrefix(option, plugin.OptionPrefix) && option != "parent" && option != "macvlan_mode"
 	})

@@ -4,8 +4,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"sigs.k8s.io/yaml"
-
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -70,7 +68,7 @@ func (p Project) addIPAMOptions(text string) {
 			IPAM struct{ Options map[string]any }
 		}
 	}
-	_ = yaml.Unmarshal([]byte(text), &file) // Compose reports a file that it cannot parse.
+	decodeFile(text, &file)
 	for key, n := range file.Networks {
 		names := slices.Concat(p.IPAMOptions[key], sortedKeys(n.IPAM.Options))
 		slices.Sort(names)

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 
 	"github.com/compose-spec/compose-go/v2/template"
-	"sigs.k8s.io/yaml"
 )
 
 // An included project has env files of its own, from which its secrets can get their values. Compose prints neither
@@ -71,7 +70,7 @@ func (w includeWalk) read(path, dir string, variables map[string]string) {
 		Secrets map[string]struct{ Environment string }
 	}
 	text, _ := readFile(path) // Compose has accepted the project. A remote file gives no values.
-	_ = yaml.Unmarshal([]byte(text), &file)
+	decodeFile(text, &file)
 	for name, secret := range file.Secrets {
 		if value, isSet := variables[w.interpolate(secret.Environment, variables)]; isSet {
 			w.secrets[name] = value
