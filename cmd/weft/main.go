@@ -169,7 +169,7 @@ needs root. It exits with 1 if it failed or found a problem, and with 2 if its a
 	}
 	wrapHelp(root)
 	addVersionFlag(root)
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
+	root.SetFlagErrorFunc(flagError)
 	root.AddGroup(
 		&cobra.Group{ID: groupLook, Title: "Inspect:"},
 		&cobra.Group{ID: groupChange, Title: "Manage:"},

@@ -105,12 +105,6 @@ func (p program) checkUnderlayExists(ctx context.Context, value string) error {
 	return usageErrorf("UNDERLAY: this host has no such interface or address; %s", remedy.StartVPN("choose one that `ip -br addr` shows"))
 }
 
-// flagErrorWithoutValue cuts the value off an error about an argument such as -SECRET=….
-func flagErrorWithoutValue(_ *cobra.Command, err error) error {
-	text, _, _ := strings.Cut(err.Error(), "=")
-	return usageErrorf("%s", text)
-}
-
 // settingsHost returns this host, for changes of settings.
 func (p program) settingsHost(client docker.Client, runner steps.Runner) settings.Host {
 	warn := func(line string) { _, _ = fmt.Fprintln(p.err, "weft: "+terminal.Printable(p.withPagePaths(line))) }
