@@ -90,7 +90,8 @@ func TestBackupFromBeforeUpgradeBringsBackLastRelease(t *testing.T) {
 	h.WeftNetwork(t, "later")
 
 	typeBackupBlock(t, h.Engine, harness.CodeBlock(t, "../docs/upgrade.md", "-xzf weft-backup"))
-	h.Allow("restored: ", 0, 60, "the backup has the records of a running network, whose links and tables end with the reboot")
+	const mostRestored = 1 + 25 + 1 // The table, one network and one endpoint, as Reboot counts them.
+	h.Allow("restored: ", 1, mostRestored, "the backup has the records of a running network, whose links and tables end with the reboot")
 	h.Boot(t)
 	h.WaitPlugin(t)
 	h.Sees(t, h.LAN.Client, harness.Host4+":8080", "web")
