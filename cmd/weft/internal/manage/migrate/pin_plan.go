@@ -91,6 +91,9 @@ func (pin *PinPlan) prepare(ctx context.Context) error {
 	if err := p.readUserFiles(); err != nil {
 		return err
 	}
+	if err := p.checkEncodings(); err != nil {
+		return err
+	}
 	if err := p.readProject(ctx); err != nil {
 		return err
 	}

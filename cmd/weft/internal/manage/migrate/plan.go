@@ -107,6 +107,9 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	if err := p.readUserFiles(); err != nil {
 		return err
 	}
+	if err := p.checkEncodings(); err != nil {
+		return err
+	}
 	if err := p.checkEdits(); err != nil {
 		return err
 	}
