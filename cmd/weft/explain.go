@@ -23,8 +23,9 @@ sends a real probe from FROM's network: a TCP connection to PORT, which it close
 datagram, with PORT/udp; or a ping. It traces the probe through nftables. If FROM is a container, the name TO
 must also resolve there.
 
-If TO is on another host, --remote names the command that runs weft there. Both hosts then look at the same
-packets, and there is one answer. Without it, ask there too: if FROM is elsewhere, weft waits for its packets.
+If TO is on another host, weft knows whether the policy refuses the connection, and whether the tunnel is blocked.
+For other causes, --remote names the command that runs weft there. Both hosts then look at the same packets, and
+there is one answer. Without it, ask there too: if FROM is elsewhere, weft waits for its packets.
 
 The exit code is 0 if the probe is answered and the name resolves, 1 if not, and 2 if the arguments are wrong.`,
 		Example: "  weft explain web db:5432\n  weft explain web 192.168.1.1\n  weft explain agent example.com:443\n" +

@@ -170,6 +170,7 @@ func TestExplainNamesTheCauseOfEachNetworkFault(t *testing.T) {
 		x.checkOutputForms()
 		x.check(longTimeouts, sample(t, healthyCases)...)
 		x.check(silentTimeouts, sample(t, healthySilentCases)...)
+		x.checkLiveAdvice()
 	})
 	t.Run("faults", func(t *testing.T) {
 		t.Parallel()
@@ -419,33 +420,54 @@ func (x *testHost) checkPingLayers() {
 func (x *testHost) checkLiveMode() {
 	x.t.Helper()
 	x.Sh("host", "iptables-nft -I FORWARD -p udp --dport 53 -j DROP")
+	stop := x.sendDatagrams("client", "192.0.2.9:53")
+	if out, code := x.explain("client", "192.0.2.9:53", "--live", "--minimal"); out != "filtered iptables\n" || code != 1 {
+		x.t.Errorf("--live: exit code %d, %s", code, out)
+	}
+	stop()
+	x.Sh("host", "iptables-nft -D FORWARD -p udp --dport 53 -j DROP")
+}
+
+// checkLiveAdvice checks that the live mode takes the port and the client from the dropped packet.
+func (x *testHost) checkLiveAdvice() {
+	x.t.Helper()
+	defer x.sendDatagrams("api", netip.AddrPortFrom(x.Containers["store"].Endpoints[0].IPv4, 514).String())()
+	for _, sides := range [][]string{{"api", "store"}, {"store", "api"}} {
+		out, _ := x.explain(sides[0], sides[1], "--live")
+		if !strings.HasPrefix(out, "api does not reach store:514/udp") || !strings.Contains(out, " udp 514` to") {
+			x.t.Errorf("--live between %s: %s", sides, out)
+		}
+	}
+}
+
+// sendDatagrams sends from a container to an address, until stop is called.
+func (x *testHost) sendDatagrams(from, to string) (stop func()) {
+	x.t.Helper()
 	var conn net.Conn
-	x.NS["client"].Do(func() {
+	x.NS[from].Do(func() {
 		var err error
-		if conn, err = net.Dial("udp", "192.0.2.9:53"); err != nil {
+		if conn, err = net.Dial("udp", to); err != nil {
 			x.t.Fatal(err)
 		}
 	})
-	stop := make(chan struct{})
+	stopped := make(chan struct{})
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
 		for {
 			_, _ = conn.Write([]byte("?"))
 			select {
-			case <-stop:
+			case <-stopped:
 				return
 			case <-time.After(20 * time.Millisecond):
 			}
 		}
 	}()
-	if out, code := x.explain("client", "192.0.2.9:53", "--live", "--minimal"); out != "filtered iptables\n" || code != 1 {
-		x.t.Errorf("--live: exit code %d, %s", code, out)
+	return func() {
+		close(stopped)
+		<-ended
+		_ = conn.Close()
 	}
-	close(stop)
-	<-ended
-	_ = conn.Close()
-	x.Sh("host", "iptables-nft -D FORWARD -p udp --dport 53 -j DROP")
 }
 
 // checkRemoteHost checks `weft explain --remote` for a container on a second host. A veth pair between two bridges replaces the

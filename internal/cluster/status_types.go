@@ -106,6 +106,8 @@ type Warning struct {
 	NoUnderlay bool `json:"noUnderlay,omitempty"`
 	// Member is the peer's name if it has been a member, and merely does not answer.
 	Member string `json:"member,omitempty"`
+	// Tunnel is set if containers' packets do not pass a tunnel to the peer. It is that tunnel's encryption, or "none".
+	Tunnel string `json:"tunnel,omitempty"`
 	// Seed marks a warning about a configured peer.
 	Seed bool `json:"-"`
 }

@@ -94,11 +94,10 @@ func Ask(list []Network, q Question) (Answer, error) {
 		if s.network.EgressGateway != "" && s.from.Member != s.to.Member {
 			return a, s.network.errEgressGateway()
 		}
-		p, err := policy.Parse(s.network.Policy)
+		d, p, err := s.decideOnHosts(q)
 		if err != nil {
-			return a, fmt.Errorf("the policy of network %s: %w", s.network.Title(), err)
+			return a, err
 		}
-		d := s.decide(p, q)
 		if s.network.EgressAllow != "" && s.from.Member && !s.to.Member {
 			if d, err = s.network.egressAllowVerdict(s.to, q); err != nil {
 				return a, err

@@ -46,21 +46,6 @@ type Network struct {
 	OtherPolicies []OtherPolicy `json:"otherPolicies,omitempty"`
 }
 
-// OtherPolicy is the policy of some other hosts of an overlay.
-type OtherPolicy struct {
-	Hosts  []string `json:"hosts"`
-	Policy string   `json:"policy"`
-}
-
-// HostsWithOtherPolicy returns the names of the hosts that do not apply this host's policy, sorted.
-func (n Network) HostsWithOtherPolicy() (hosts []string) {
-	for _, other := range n.OtherPolicies {
-		hosts = append(hosts, other.Hosts...)
-	}
-	slices.Sort(hosts)
-	return hosts
-}
-
 // Member is a container of a network, or the host itself.
 type Member struct {
 	Endpoint string       `json:"endpoint,omitempty"` // the endpoint ID; set only for local containers

@@ -45,7 +45,8 @@ func (x *Monitor) Warnings(now time.Time) (list []cluster.Warning) {
 		if w.encryption != record.EncryptWireGuard && reach[w.id].NAT != nil {
 			why, remedy = fmt.Sprintf("VNI %d: %s", t.vni, NATReason), NATRemedy
 		}
-		list = append(list, cluster.Warning{Peer: t.name, ID: w.id, Since: since.UTC(), Reason: why, Remedy: remedy})
+		tunnel := cmp.Or(string(w.encryption), "none")
+		list = append(list, cluster.Warning{Peer: t.name, ID: w.id, Since: since.UTC(), Reason: why, Remedy: remedy, Tunnel: tunnel})
 	}
 	slices.SortFunc(list, func(a, b cluster.Warning) int { return cmp.Compare(a.Peer, b.Peer) })
 	return list

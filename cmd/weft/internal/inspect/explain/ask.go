@@ -13,6 +13,7 @@ import (
 // Ask explains whether the sender reaches the receiver. If the sender is a container and the receiver a name, the name
 // must resolve in that container too.
 func Ask(ctx context.Context, src Sources, q Question) (Answer, error) {
+	q = src.withRemoteSender(q)
 	a, err := askReceiver(ctx, src, q)
 	if note := src.duplicateNameNote(q); note != "" && err == nil {
 		a.Differs = strings.TrimSuffix(note+"; "+a.Differs, "; ")

@@ -91,6 +91,7 @@ func newCollector(src Sources, q Question) *collector {
 		c.Networks = append(c.Networks, h.Networks...)
 		c.Endpoints = append(c.Endpoints, h.Endpoints...)
 		c.Peers = append(c.Peers, h.Cluster.Peers...)
+		c.clusterWarnings = append(c.clusterWarnings, h.Cluster.Warnings...)
 	}
 	for _, n := range src.Engine.Networks {
 		if i := slices.IndexFunc(c.Networks, func(s status.Network) bool { return s.ID == n.ID }); i >= 0 {

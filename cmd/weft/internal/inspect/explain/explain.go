@@ -50,7 +50,7 @@ func (w *pathCheck) checks() []func() {
 		w.checkRemoteHost, w.checkNextHop, w.checkReceiver, w.checkDirectReply,
 		func() { w.checkFirewall(false) }, func() { w.checkForwarding(false) }, w.checkListener,
 		w.checkReturnRoute, func() { w.checkFirewall(true) }, func() { w.checkForwarding(true) },
-		w.checkSenderAnnounced, w.checkAnswered,
+		w.checkSenderAnnounced, w.checkOtherHost, w.checkAnswered,
 	}
 }
 

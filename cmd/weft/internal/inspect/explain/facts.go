@@ -48,6 +48,9 @@ type Facts struct {
 	// policies has each network's policy and containers.
 	policies []matrix.Network
 
+	// clusterWarnings has what the plugins report about other hosts.
+	clusterWarnings []cluster.Warning
+
 	// macFilter is set if the LAN drops the frames of the side that is a container.
 	macFilter *cause
 

@@ -95,7 +95,7 @@ func (w *pathCheck) weftDropCause(s nettrace.Seen) cause {
 		if strings.HasSuffix(chain, "asks") || strings.HasSuffix(chain, "answered") {
 			name = cmp.Or(from.NetworkName, receiver)
 		}
-		return cause{Policy, name, fmt.Sprintf("the policy of network %s does not allow it", name), w.policyAdvice(name)}
+		return w.policyCause(name)
 	case s.Chain == "to_bridge" && from.Network == to.Network:
 		return w.containersApartCause()
 	case s.Chain == "to_bridge" && from.Network != "":

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -13,24 +14,53 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/remedy"
+	"github.com/weftnet/weft/internal/terminal"
 )
+
+// policyCause returns the cause for a path that the policy of a network refuses.
+func (w *pathCheck) policyCause(network string) cause {
+	why := fmt.Sprintf("the policy of network %s does not allow it", network)
+	if rule := w.refusingRule(network); rule != "" {
+		why += " (" + rule + ")"
+	}
+	return cause{Policy, network, why, w.policyAdvice(network)}
+}
+
+// refusingRule returns the rule or option by which the policy of a network refuses the path, or "".
+func (f *Facts) refusingRule(network string) string {
+	rules := f.policyOf(f.networkNamed(network))
+	verdict, err := matrix.Ask([]matrix.Network{rules}, f.policyQuestion(f.policyReceiver()))
+	if err != nil || verdict.Allowed {
+		return ""
+	}
+	return terminal.Printable(verdict.By)
+}
 
 // policyAdvice returns the advice for a path that the policy of a network refuses.
 func (w *pathCheck) policyAdvice(network string) string {
-	to := w.To
-	port := w.Port
-	if target, published := w.publishedTarget(); published { // policy rules match the container's port, not the published one
-		to, port = Side{Kind: Address, Addr: target.Addr()}, target.Port()
-	}
+	to, port := w.policyReceiver()
 	return w.policyTestCommand() + "; " + w.allowRuleAdvice(network, to, port)
+}
+
+// policyReceiver returns the receiver and its port as rules match them: the container's, not the published ones.
+func (f *Facts) policyReceiver() (Side, uint16) {
+	if target, published := f.publishedTarget(); published {
+		return Side{Kind: Address, Addr: target.Addr()}, target.Port()
+	}
+	return f.To, f.Port
+}
+
+// networkNamed returns the network with a title, or the zero value.
+func (f *Facts) networkNamed(title string) status.Network {
+	if at := slices.IndexFunc(f.Networks, func(n status.Network) bool { return hoststatus.Title(n) == title }); at >= 0 {
+		return f.Networks[at]
+	}
+	return status.Network{}
 }
 
 // allowRuleAdvice names the narrowest rule with which the policy of a network lets the sender reach a port.
 func (w *pathCheck) allowRuleAdvice(network string, receiver Side, port uint16) string {
-	var n status.Network
-	if at := slices.IndexFunc(w.Networks, func(n status.Network) bool { return hoststatus.Title(n) == network }); at >= 0 {
-		n = w.Networks[at]
-	}
+	n := w.networkNamed(network)
 	if at := slices.IndexFunc(w.Endpoints, func(e status.Endpoint) bool { return e.Network == n.ID && len(e.Addrs) > 0 }); at >= 0 {
 		w.advisedEndpoint = w.Endpoints[at].Addrs[0].Addr()
 	}
@@ -46,9 +76,17 @@ func (w *pathCheck) allowRuleAdvice(network string, receiver Side, port uint16) 
 	advice := "for all rules: weft policy show " + network + "; "
 	present, question := w.policyOf(n), w.policyQuestion(receiver, port)
 	verdict, _ := matrix.Ask([]matrix.Network{present}, question) // After an error, there is no command either.
-	switch command := allowCommand(present, rule, question); {
-	case strings.HasPrefix(verdict.By, "deny "):
+	if strings.HasPrefix(verdict.By, "deny ") {
 		return advice + "a deny rule decides, and no allow rule overrides it; narrow that rule (Compose: `deny:`; docs/policy.md)"
+	}
+	ungrouped := from == everyContainer || to == everyContainer
+	if ungrouped {
+		client, server := ruleSide{w.From, from}, ruleSide{receiver, to}
+		advice += newGroupsAdvice(present, client, server, ports, question) + "; or "
+	}
+	switch command := allowCommand(present, rule, question); {
+	case len(present.OtherPolicies) > 0:
+		advice += "the hosts have different policies, and both must allow `" + rule + "`; to make them agree, follow `weft doctor`"
 	case command == "" || verdict.Allowed || from == remoteGroup || to == remoteGroup:
 		advice += "unless a deny rule decides, add `" + rule + "` to the network's allow rules (Compose: `allow:`; docs/policy.md)"
 	default:
@@ -58,10 +96,47 @@ func (w *pathCheck) allowRuleAdvice(network string, receiver Side, port uint16) 
 		}
 		advice += "to add `" + rule + "` to its allow rules" + where + " (Compose: `allow:`), and keep the others: " + command
 	}
-	if from == everyContainer || to == everyContainer {
-		advice += "; * is every container of the network, so for only one, give it the endpoint option group=NAME, and write that name"
+	if ungrouped {
+		advice += "; * is every container of the network"
 	}
 	return advice
+}
+
+// ruleSide is a sender or a receiver with its word in a rule.
+type ruleSide struct {
+	Side
+	word string
+}
+
+// newGroupsAdvice says how containers without a group get a rule that covers no others.
+func newGroupsAdvice(n matrix.Network, client, server ruleSide, ports string, question matrix.Question) string {
+	var changes []string
+	giveGroup := func(s *ruleSide, fallback string) {
+		if s.word != everyContainer {
+			return
+		}
+		s.word = strings.ToLower(cmp.Or(s.alias, s.Name))
+		if !isGroup(s.word) {
+			s.word = fallback
+		}
+		changes = append(changes, cmp.Or(s.Name, s.Addr.String())+" the endpoint option group="+s.word)
+		m, _ := remoteMember(n, s.Addr)
+		grouped := matrix.Member{Groups: []string{s.word}, Addrs: []netip.Addr{s.Addr}, Host: m.Host}
+		n.Members = append([]matrix.Member{grouped}, n.Members...) // The first container with an address counts.
+	}
+	giveGroup(&client, "client")
+	giveGroup(&server, "server")
+	advice := "give " + strings.Join(changes, " and ")
+	if verdict, _ := matrix.Ask([]matrix.Network{n}, question); verdict.Allowed {
+		return advice
+	}
+	return fmt.Sprintf("%s, and add `%s -> %s %s` to the allow rules", advice, client.word, server.word, ports)
+}
+
+// isGroup reports whether a rule takes a word for one group.
+func isGroup(word string) bool {
+	groups, err := policy.ParseGroups(word)
+	return err == nil && slices.Equal(groups, []string{word})
 }
 
 // lostGroupAdvice returns the advice if a side has come back to a network without its group. Another rule would then
@@ -72,6 +147,13 @@ func (f *Facts) lostGroupAdvice(n status.Network, receiver Side) (advice string,
 		if e.Network == n.ID && len(e.FormerGroups) > 0 && slices.ContainsFunc(e.Addrs, isSide) {
 			return fmt.Sprintf("the container at %s has lost its group %s, and with it those allow rules; to restore it, follow `weft doctor`",
 				e.Addrs[0].Addr(), strings.Join(e.FormerGroups, ",")), true
+		}
+	}
+	for _, a := range []netip.Addr{f.From.Addr, receiver.Addr} {
+		m, _ := remoteMember(f.policyOf(n), a)
+		if _, former := policy.SplitFormer(m.Groups); len(former) > 0 {
+			return fmt.Sprintf("the container at %s has lost its group %s, and with it those allow rules; to restore it, follow `weft doctor` on host %s",
+				a, strings.Join(former, ","), terminal.Word(m.Host)), true
 		}
 	}
 	return "", false
@@ -124,7 +206,7 @@ func policyWord(s Side) string {
 	return s.Addr.String()
 }
 
-// remoteGroup is the placeholder for the group of a container on another host.
+// remoteGroup is the placeholder for the group of a container that no other host has advertised.
 const remoteGroup = "GROUP"
 
 // everyContainer is the only word of a rule that covers a container without a group.
@@ -137,8 +219,14 @@ func (f *Facts) policyParty(n status.Network, s Side) string {
 	}
 	for _, e := range f.Endpoints {
 		if e.Network == n.ID && slices.ContainsFunc(e.Addrs, func(p netip.Prefix) bool { return p.Addr() == s.Addr }) {
-			return f.smallestGroup(e)
+			return f.smallestGroup(n, e.Groups)
 		}
+	}
+	if m, ok := remoteMember(f.policyOf(n), s.Addr); ok {
+		if m.IsHost {
+			return "host"
+		}
+		return f.smallestGroup(n, slices.DeleteFunc(slices.Clone(m.Groups), func(group string) bool { return !isGroup(group) }))
 	}
 	if slices.ContainsFunc(n.Subnets, func(subnet status.Subnet) bool { return subnet.Pool.Contains(s.Addr) }) {
 		return remoteGroup
@@ -146,18 +234,26 @@ func (f *Facts) policyParty(n status.Network, s Side) string {
 	return s.Addr.String()
 }
 
-// smallestGroup returns the group of an endpoint that has the fewest containers on this host.
-func (f *Facts) smallestGroup(e status.Endpoint) string {
-	if len(e.Groups) == 0 {
+// smallestGroup returns the one of a container's groups that has the fewest containers on a network.
+func (f *Facts) smallestGroup(n status.Network, groups []string) string {
+	if len(groups) == 0 {
 		return everyContainer
 	}
 	members := map[string]int{}
-	for _, other := range f.Endpoints {
-		if other.Network == e.Network {
-			for _, group := range other.Groups {
-				members[group]++
-			}
+	count := func(groups []string) {
+		for _, group := range groups {
+			members[group]++
 		}
 	}
-	return slices.MinFunc(e.Groups, func(a, b string) int { return members[a] - members[b] })
+	for _, e := range f.Endpoints {
+		if e.Network == n.ID {
+			count(e.Groups)
+		}
+	}
+	for _, m := range f.policyOf(n).Members {
+		if m.Host != "" {
+			count(m.Groups)
+		}
+	}
+	return slices.MinFunc(groups, func(a, b string) int { return members[a] - members[b] })
 }

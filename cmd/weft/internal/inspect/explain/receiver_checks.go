@@ -164,7 +164,7 @@ func (w *pathCheck) checkAnswered() {
 			return
 		}
 		w.block("host", cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left this host by %s, and no answer came back", l.Name),
-			w.staticNeighborAdvice(l) + fmt.Sprintf("check that %s is running, and check its firewall and return route", w.To.Addr)})
+			w.staticNeighborAdvice(l) + w.silentReceiverAdvice()})
 		return
 	case w.To.Kind == Address && w.passed(AtFrom, false, "left") && w.onParent(w.From):
 		_, parent, _ := w.hostLink(w.From)

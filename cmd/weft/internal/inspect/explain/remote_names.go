@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -80,6 +81,18 @@ func (src Sources) remoteAddress(q Question) netip.Addr {
 	addrs := list[0].Addrs
 	preferred := slices.IndexFunc(addrs, func(a netip.Addr) bool { return a.Is6() == q.IPv6 })
 	return addrs[max(preferred, 0)]
+}
+
+// withRemoteSender replaces the name of a sender with its address, if it is a container of another host on one of the
+// receiver's networks.
+func (src Sources) withRemoteSender(q Question) Question {
+	if _, _, err := resolveSide(src.Engine, q.From); !errors.Is(err, errNoContainer) {
+		return q
+	}
+	if a := src.remoteAddress(Question{From: q.To, To: q.From, IPv6: q.IPv6}); a.IsValid() {
+		q.From = a.WithZone("").String()
+	}
+	return q
 }
 
 // runsHere reports whether a container of this host has a name, and has not stopped.

@@ -39,6 +39,8 @@ type Seen struct {
 	// Hook is set for the tracer's own chains, which a packet passes first and last: see hooks.
 	Hook string
 	In   int // the index of the link on which the packet arrived
+	// Connection describes the packet as it was when its trace began.
+	Connection Connection
 }
 
 var families = map[byte]string{
@@ -61,6 +63,7 @@ type packet struct {
 	in            int
 	ours          bool
 	ufw           bool
+	connection    Connection
 }
 
 // traces numbers the tables of this process. A table can outlive [Tracer.Close] for a moment: a child process has a
@@ -214,12 +217,13 @@ func (t *Tracer) parse(m netlink.Message) (s Seen, ok bool, err error) {
 	}
 	if len(transport) >= 8 {
 		// NAT rewrites addresses later, so the first chain decides whether the packet belongs to the probe.
-		ours := t.packets[id].ours
+		ours, connection := t.packets[id].ours, t.packets[id].connection
 		if s.Table == t.table && slices.Contains(startChains, s.Chain) {
 			ours = ours || t.probe.has(network, transport)
+			connection = connectionOf(network, transport)
 		}
 		back := t.probe.isReply(network, transport) || t.probe.isTranslatedReply(network)
-		t.packets[id] = packet{back: back, refuses: refuses(network, transport), in: in, ours: ours}
+		t.packets[id] = packet{back: back, refuses: refuses(network, transport), in: in, ours: ours, connection: connection}
 	}
 	if !t.packets[id].ours {
 		return s, false, nil // another program traces this packet
@@ -232,6 +236,7 @@ func (t *Tracer) parse(m netlink.Message) (s Seen, ok bool, err error) {
 	}
 	s.UFW = t.packets[id].ufw
 	s.Refuses = t.packets[id].refuses
+	s.Connection = t.packets[id].connection
 	if s.Table == t.table {
 		s.Hook = s.Chain
 		return s, kind == unix.NFT_TRACETYPE_POLICY, nil

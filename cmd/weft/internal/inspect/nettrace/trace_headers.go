@@ -80,13 +80,6 @@ func (b Probe) isReply(network, transport []byte) bool {
 
 // refuses reports whether a packet with these headers resets a TCP connection.
 func refuses(network, transport []byte) bool {
-	const protocol4, protocol6, flags, reset = 9, 6, 13, 4
-	if len(network) <= protocol4 || len(transport) <= flags {
-		return false
-	}
-	protocol := network[protocol4]
-	if network[0]>>4 == 6 {
-		protocol = network[protocol6]
-	}
-	return protocol == unix.IPPROTO_TCP && transport[flags]&reset != 0
+	const reset = 4
+	return protocolOf(network) == unix.IPPROTO_TCP && tcpFlags(transport)&reset != 0
 }
