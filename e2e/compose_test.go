@@ -209,6 +209,9 @@ func TestComposeExamplesWork(t *testing.T) {
 		if f == vpnFile {
 			continue // TestVPNExampleLeaksNothingOutsideTunnel runs this file on a host of its own.
 		}
+		if f == gluetunFile {
+			continue // TestGluetunExampleForwardsProvidersPort runs this file on a host of its own.
+		}
 		x, ok := table[filepath.Base(f)]
 		if !ok {
 			t.Errorf("%s is not tested", f)

@@ -29,11 +29,18 @@ const (
 // importWireGuardImage builds the substitute for the example's image from this machine's programs.
 func importWireGuardImage(t *testing.T, e *harness.Engine) {
 	t.Helper()
+	e.Must(t, "import", wireGuardFiles(t), "lscr.io/linuxserver/wireguard:latest")
+}
+
+// wireGuardFiles returns an archive with the files of an image that has wg, iproute2 and iptables.
+func wireGuardFiles(t *testing.T) string {
+	t.Helper()
 	const script = `
 		mkdir "$1/root"; cd "$1/root"; tar xf "$2"; rm bin/sh bin/ip
 		for n in grep sed cat readlink sort stat; do ln -s busybox bin/$n; done
 		set -- /usr/lib/*/xtables/lib*_standard.so /usr/lib/*/xtables/libxt_conntrack.so \
-			/usr/lib/*/xtables/libxt_CT.so /usr/lib/*/xtables/lib[ix]*t_MASQUERADE.so
+			/usr/lib/*/xtables/libxt_CT.so /usr/lib/*/xtables/lib[ix]*t_MASQUERADE.so \
+			/usr/lib/*/xtables/lib[ix]*t_DNAT.so /usr/lib/*/xtables/libxt_tcp.so /usr/lib/*/xtables/libxt_udp.so
 		cp -L --parents "$@" .
 		cp "$(command -v wg-quick)" bin; cp /bin/true bin/sysctl # Docker mounts /proc/sys read-only
 		for n in sh bash ip iptables nft wg wireguard-go; do p=$(command -v $n); cp -L $p bin/$n; set -- "$@" $p; done
@@ -43,7 +50,7 @@ func importWireGuardImage(t *testing.T, e *harness.Engine) {
 	if _, err := harness.Output(exec.Command("sh", "-ec", script, "sh", dir, harness.Suite.Image)); err != nil {
 		t.Fatal(err)
 	}
-	e.Must(t, "import", filepath.Join(dir, "image.tar"), "lscr.io/linuxserver/wireguard:latest")
+	return filepath.Join(dir, "image.tar")
 }
 
 // vpnProvider makes the client's machine the other end of the tunnel, and writes the wg0.conf that it hands out. It
