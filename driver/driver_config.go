@@ -85,6 +85,8 @@ type egress interface {
 	CheckEngineDNS(option string) error
 	Open(n record.Network, bridge string) // Open may be called repeatedly for a network.
 	Close(id string)
+	// Disconnect closes the connections from an address of a network.
+	Disconnect(id string, a netip.Addr)
 }
 
 // lan probes and announces addresses on the LAN behind a link of the host.

@@ -79,9 +79,10 @@ func (noRoutedGroups) RoutedMembers(string) []matrix.Member { return nil }
 // noProxy is an egress proxy or a discovery relay that opens no socket.
 type noProxy struct{}
 
-func (noProxy) CheckEngineDNS(string) error { return nil }
-func (noProxy) Open(record.Network, string) {}
-func (noProxy) Close(string)                {}
+func (noProxy) CheckEngineDNS(string) error   { return nil }
+func (noProxy) Open(record.Network, string)   {}
+func (noProxy) Close(string)                  {}
+func (noProxy) Disconnect(string, netip.Addr) {}
 
 // noNameServer is a name server that opens no socket.
 type noNameServer struct{}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
@@ -103,7 +104,7 @@ func (d *Driver) statusFromMemory() status.Status {
 			}
 			lost := e.linkLost || rec.Joined && e.parentIndex == parentDeleted
 			es := status.OfEndpoint(rec, n.link(rec.ID), lost)
-			if !n.rec.Options.Policy.NamesFormer(rec.Groups) {
+			if !n.rec.Options.Policy.NamesFormer(rec.Groups) && !policy.HasAnyFormer(rec.Groups, n.rec.Options.EgressAllow.Groups()) {
 				es.FormerGroups = nil
 			}
 			es.EngineEgress = n.predatesSwitchLocked(rec.ID)

@@ -208,6 +208,7 @@ func (d *Driver) createEndpointLocked(ctx context.Context, r endpointRequest) er
 	if !fresh {
 		return d.repeatCreateLocked(ctx, n, e, rec)
 	}
+	d.endEarlierEgress(n.rec, rec)
 	if name != "" {
 		d.mu.Lock()
 		e.container.Names, e.requester = []string{name}, name

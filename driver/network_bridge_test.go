@@ -187,7 +187,6 @@ func TestBridgeRefusesContradictoryOptions(t *testing.T) {
 		{bridgeCase{options: "bridge=br0 com.docker.network.bridge.trusted_host_interfaces=x", v4: true}, []string{"trusted_host_interfaces", "bridge=br0"}},
 		{bridgeCase{options: "bridge=br0 com.docker.network.bridge.gateway_mode_ipv4=routed", v4: true}, []string{"gateway mode", "bridge=br0"}},
 		{bridgeCase{options: "bridge=br0 dns=true", v4: true}, []string{"option dns", "bridge=br0"}},
-		{bridgeCase{options: "names=a.test=web egress_allow=example.com", v4: true}, []string{"option names", "egress_allow"}},
 		{bridgeCase{options: "dns=true com.docker.network.bridge.inhibit_ipv4=true", v4: true}, []string{"option dns", "inhibit_ipv4"}},
 		{bridgeCase{options: "fastpath=true policy=closed", v4: true}, []string{"fastpath=true", "a policy"}},
 		{bridgeCase{options: "fastpath=true egress_policy=lan", v4: true}, []string{"fastpath=true", "a policy"}},

@@ -74,6 +74,7 @@ var misreadOptions = map[string]string{
 	`{"deny":"10.0.0.1-9 -> 10.9.0.0/16"}`:                              "neither side",
 	`{"deny":"* -> 10.0.0.1-9","egress_allow":"pypi.org"}`:              "conflicts with other limits",
 	`{"allow":"lan -> dns tcp,udp 53","policy":"closed"}`:               "write tcp 53 udp 53",
+	`{"egress_allow":"app -> internet"}`:                                "keyword of policies",
 	`{"egress_allow":"pypi.org,lan"}`:                                   "keyword of policies",
 	`{"egress_allow":"192.168.1.200-220:443"}`:                          "can have a port",
 	`{"egress_allow":"192.168.1.x"}`:                                    "192.168.1.0/24",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/weftnet/weft/driver/publish"
@@ -25,6 +26,27 @@ func (d *Driver) admitEgress(n record.Network, modern bool) error {
 		return d.egress.CheckEngineDNS("egress=" + via.String())
 	}
 	return d.egress.CheckEngineDNS("egress_allow")
+}
+
+// GroupsAt returns the groups of the container of this host that has an address on a network, given by its ID.
+func (d *Driver) GroupsAt(network string, a netip.Addr) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if e := d.endpointAtLocked(network, a); e != nil {
+		return e.rec.Groups
+	}
+	return nil
+}
+
+// endEarlierEgress closes the proxied connections of the earlier holders of a new endpoint's addresses. A container keeps
+// its sockets while it is disconnected, and may return to its address without its groups.
+func (d *Driver) endEarlierEgress(n record.Network, e record.Endpoint) {
+	if len(n.Options.EgressAllow.Groups()) == 0 {
+		return
+	}
+	for _, a := range e.Addrs {
+		d.egress.Disconnect(n.ID, a.Addr())
+	}
 }
 
 // publishAtJoinLocked publishes the ports of a container on a network that gives it no default route: there, the engine

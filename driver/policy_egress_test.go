@@ -13,11 +13,15 @@ import (
 )
 
 // fakeEgress is a fake egress server on a host where engines before 28 bypass weft for DNS queries.
-type fakeEgress struct{ open []string }
+type fakeEgress struct {
+	open         []string
+	disconnected []netip.Addr
+}
 
 func (g *fakeEgress) CheckEngineDNS(string) error          { return errors.New("asked past weft") }
 func (g *fakeEgress) Open(_ record.Network, bridge string) { g.open = append(g.open, bridge) }
 func (g *fakeEgress) Close(string)                         { g.open = nil }
+func (g *fakeEgress) Disconnect(_ string, a netip.Addr)    { g.disconnected = append(g.disconnected, a) }
 
 // TestEgressAllowIsRefusedIfEngineDNSBypassesIt checks that egress_allow is rejected only with engines whose DNS
 // queries would bypass weft. Networks without the option are accepted.
@@ -152,5 +156,36 @@ func TestEgressAllowKeepsPortsIfOtherNetworkFails(t *testing.T) {
 		r.reconcile()
 		t.Log(hit)
 		r.wantListening("tcp 0.0.0.0:8080 to 10.1.0.2:80", "tcp [::]:8080 to 10.1.0.2:80")
+	}
+}
+
+func TestReusedAddressKeepsNeitherGroupsNorEgressConnections(t *testing.T) {
+	g := &fakeEgress{}
+	r := newRigWith(t, func(c *testConfig) { c.Egress = g })
+	address := netip.MustParseAddr("10.1.0.2")
+	wantGroups := func(when string, want ...string) {
+		t.Helper()
+		if got := r.d.GroupsAt(net1, address); !slices.Equal(got, want) {
+			t.Errorf("%s, the address has the groups %v, want %v", when, got, want)
+		}
+	}
+	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"egress_allow":"app -> pay.example"}`))
+	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "app"))
+	r.must("Join", joinBody(net1, ep1))
+	r.kernel.moveIn("wfv" + ep1[:12])
+	r.restart()
+	wantGroups("after a restart of the plugin", "app")
+	if got := r.d.lookup(net1).rec.Options.EgressAllow.String(); got != "app -> pay.example" {
+		t.Errorf("the stored list is %q", got)
+	}
+	r.must("Leave", ids(net1, ep1))
+	wantGroups("after Leave")
+	r.must("DeleteEndpoint", ids(net1, ep1))
+
+	g.disconnected = nil
+	r.must("CreateEndpoint", createEndpoint(net1, ep2, "10.1.0.2/24", ""))
+	wantGroups("with the next container")
+	if !slices.Equal(g.disconnected, []netip.Addr{address}) {
+		t.Errorf("the connections of %v were closed", g.disconnected)
 	}
 }

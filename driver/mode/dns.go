@@ -14,8 +14,6 @@ func checkDNS(n record.Network) error {
 	case o.Bridge != "":
 		return fmt.Errorf("option %s: the host answers at the gateway's address, which is not weft's with bridge=%s; remove one of the two",
 			o.DNSOption(), o.Bridge)
-	case len(o.EgressAllow) > 0:
-		return fmt.Errorf("option %s: conflicts with egress_allow, which answers all DNS questions itself; remove one of the two", o.DNSOption())
 	case len(gateways(n)) == 0:
 		return fmt.Errorf("option %s: the host answers at the gateway's address, and has none on this network; "+
 			"add --gateway, and use neither inhibit_ipv4 nor the gateway mode isolated", o.DNSOption())
@@ -25,7 +23,7 @@ func checkDNS(n record.Network) error {
 
 // dnsElements returns the elements that lead queries for the gateways of a network with dns=true to its DNS server.
 func dnsElements(n record.Network, bridge string) (list []datapath.Element) {
-	if !n.Options.DNS {
+	if !n.Options.HasGatewayDNS() {
 		return nil
 	}
 	for _, gateway := range gateways(n) {

@@ -1,6 +1,8 @@
 package mode
 
 import (
+	"net/netip"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/driver/policy"
@@ -34,5 +36,28 @@ func TestEgressAllowRejectsPolicyThatLimitsEgress(t *testing.T) {
 		if err := checkEgressAllow(n); (err != nil) != refused {
 			t.Errorf("%q: %v", rules, err)
 		}
+	}
+}
+
+// The rules of dns=true would lead queries for the gateway past the egress proxy.
+func TestEgressAllowKeepsAllQueriesOfNetworkWithDNS(t *testing.T) {
+	gateway := netip.MustParsePrefix("10.1.0.1/24")
+	n := record.Network{Options: record.Options{DNS: true}, Subnets: []record.Subnet{{Pool: gateway.Masked(), Gateway: gateway}}}
+	if len(dnsElements(n, "br")) == 0 {
+		t.Error("without egress_allow, the gateway serves no DNS")
+	}
+	n.Options.EgressAllow = allowlist.List{{Name: "site.example"}}
+	if err := checkDNS(n); err != nil {
+		t.Error(err)
+	}
+	if list := dnsElements(n, "br"); len(list) > 0 {
+		t.Errorf("elements: %v", list)
+	}
+}
+
+func TestPolicyOnMacvlanIsRefusedWithAdviceOnExistingBridge(t *testing.T) {
+	n := record.Network{Mode: record.ModeMacvlan, Options: record.Options{Policy: policy.Policy{Closed: true}}}
+	if err := checkNoPolicy(n); err == nil || !strings.Contains(err.Error(), "-o bridge=br0") {
+		t.Error(err)
 	}
 }

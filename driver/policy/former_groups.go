@@ -64,7 +64,12 @@ func (p Policy) NamesFormer(groups []string) bool {
 	if !slices.ContainsFunc(groups, isFormer) {
 		return false
 	}
-	return slices.ContainsFunc(p.Groups(), func(group string) bool { return hasFormer(groups, group) })
+	return HasAnyFormer(groups, p.Groups())
+}
+
+// HasAnyFormer reports whether one of the named groups is a former one of a container with these groups.
+func HasAnyFormer(groups, named []string) bool {
+	return slices.ContainsFunc(named, func(group string) bool { return hasFormer(groups, group) })
 }
 
 // GroupsForDeny returns the groups by which deny rules match a container: its own and its former ones.

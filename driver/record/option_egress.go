@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/input"
 )
 
@@ -102,4 +103,18 @@ func RoutingTable(id string) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(id)) // writing to a hash never fails
 	return 1<<30 | h.Sum32()>>2
+}
+
+// parseEgressAllow reads the option egress_allow, and checks that containers can have the groups that it names.
+func parseEgressAllow(v string) (allowlist.List, error) {
+	list, err := allowlist.Parse(v)
+	if err != nil {
+		return nil, err
+	}
+	for _, group := range list.Groups() {
+		if _, err := policy.ParseGroups(group); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
 }

@@ -91,3 +91,7 @@ func (o Options) DNSOption() string {
 	}
 	return "dns"
 }
+
+// HasGatewayDNS reports whether the DNS server of dns=true listens at the network's gateways. With egress_allow, it does
+// not: the egress proxy gets all queries, and asks that server only for the names of containers.
+func (o Options) HasGatewayDNS() bool { return o.DNS && len(o.EgressAllow) == 0 }

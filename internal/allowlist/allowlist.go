@@ -3,6 +3,7 @@ package allowlist
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -27,13 +28,15 @@ type Entry struct {
 	Name string       `json:",omitempty"` // Name is in lower case, without the trailing dot. The prefix "*." matches all subdomains.
 	Net  netip.Prefix `json:",omitzero"`
 	Port uint16       `json:",omitempty"` // Port is a TCP port. 0 means HTTP and HTTPS for a name, and all protocols and ports for a subnet.
+	// Group limits the entry to the containers of one group. See [List.For].
+	Group string `json:",omitempty"`
 }
 
-// List is the value of egress_allow.
+// List is the value of egress_allow. Its methods that match names and addresses disregard groups: call [List.For] first.
 type List []Entry
 
-// String returns the entry as users write it.
-func (e Entry) String() string {
+// destination returns the entry without its group, as users write it.
+func (e Entry) destination() string {
 	s := e.Name
 	if e.Net.IsValid() {
 		s = e.Net.String()
@@ -50,38 +53,75 @@ func (e Entry) String() string {
 	return s
 }
 
-// String returns the list as users write it.
+// String returns the list as users write it: first the destinations of all containers, and then those of each group.
 func (l List) String() string {
-	var all []string
+	destinations := map[string][]string{}
 	for _, e := range l {
-		all = append(all, e.String())
+		destinations[e.Group] = append(destinations[e.Group], e.destination())
 	}
-	return strings.Join(all, ",")
+	var clauses []string
+	for _, group := range slices.Sorted(maps.Keys(destinations)) {
+		clause := strings.Join(destinations[group], ",")
+		if group != "" {
+			clause = group + " " + arrow + " " + clause
+		}
+		clauses = append(clauses, clause)
+	}
+	return strings.Join(clauses, "; ")
 }
 
-// Parse parses names, addresses, subnets and address ranges, separated by commas, spaces or lines. A short range such
-// as 10.0.0.1-9 is also a valid name, and a stored list may have it as a name: see [List.ExpandRanges].
+// Parse parses clauses that are separated by semicolons or lines. A clause has names, addresses, subnets and address
+// ranges, separated by commas or spaces. It may begin with groups and an arrow, as in "app -> pay.example.com". The
+// caller checks the groups' names.
+//
+// A short range such as 10.0.0.1-9 is also a valid name, and a stored list may have it as a name: see
+// [List.ExpandRanges].
 func Parse(v string) (List, error) {
 	if strings.Contains(v, "#") {
 		return nil, errors.New("has a #, but the list cannot have comments; put them above the option")
 	}
 	var l List
-	for _, word := range input.Words(v) {
-		entries, err := parseWord(word)
+	for clause := range strings.FieldsFuncSeq(v, isClauseSeparator) {
+		entries, err := parseClause(clause)
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range entries {
-			if !slices.Contains(l, e) {
-				l = append(l, e)
-			}
+		if l, err = l.with(entries); err != nil {
+			return nil, err
+		}
+	}
+	if len(l) == 0 {
+		return nil, errors.New("names no destination; write names, addresses or subnets, as api.github.com,*.pypi.org,10.0.0.0/8")
+	}
+	return l, nil
+}
+
+func isClauseSeparator(r rune) bool { return r == ';' || r == '\n' || r == '\r' }
+
+// with returns the list with those of the entries that it lacks.
+func (l List) with(entries List) (List, error) {
+	for _, e := range entries {
+		if !slices.Contains(l, e) {
+			l = append(l, e)
 		}
 		if len(l) > maxEntries {
 			return nil, fmt.Errorf("has more than %d destinations; join subnets, or use *.NAME", maxEntries)
 		}
 	}
-	if len(l) == 0 {
-		return nil, errors.New("names no destination; write names, addresses or subnets, as api.github.com,*.pypi.org,10.0.0.0/8")
+	return l, nil
+}
+
+// parseDestinations reads destinations that are separated by commas or spaces.
+func parseDestinations(text string) (List, error) {
+	var l List
+	for _, word := range input.Words(text) {
+		entries, err := parseWord(word)
+		if err != nil {
+			return nil, err
+		}
+		if l, err = l.with(entries); err != nil {
+			return nil, err
+		}
 	}
 	return l, nil
 }
@@ -123,7 +163,7 @@ func parseRange(word string) (List, error) {
 func (l List) ExpandRanges() List {
 	var expanded List
 	for _, e := range l {
-		subnets, err := parseRange(e.String())
+		subnets, err := parseRange(e.destination())
 		if err != nil || !input.IsRange(e.Name) {
 			subnets = List{e}
 		}
@@ -141,7 +181,7 @@ func (l List) Misreads() []error {
 			misreads = append(misreads, fmt.Errorf("%s is a keyword of policies, and would be a DNS name here; "+
 				"write addresses or subnets, or use egress_policy", e.Name))
 		case input.IsRange(e.Name):
-			subnets, err := parseRange(e.String())
+			subnets, err := parseRange(e.destination())
 			if err == nil {
 				err = fmt.Errorf("the range %s is taken for a name here; write it as %s", e.Name, subnets)
 			}

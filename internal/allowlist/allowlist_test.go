@@ -2,6 +2,7 @@ package allowlist
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -25,7 +26,7 @@ func TestParseNormalizesEntriesAndRejectsUnsafeOnes(t *testing.T) {
 	for v, why := range map[string]string{
 		"": "no destination", " , ": "no destination", "*": "every name", "*.com": "register",
 		"*.co.uk": "register", "*.github.io": "register", "*.": "every name",
-		"a*.org": "neither", "a.*.org": "neither", "pypi.org/simple": "not a subnet", "https://pypi.org": "URL", "bücher.example": "xn--", "a;b.org": "neither",
+		"a*.org": "neither", "a.*.org": "neither", "pypi.org/simple": "not a subnet", "https://pypi.org": "URL", "bücher.example": "xn--", "a|b.org": "neither",
 		"10.0.0.1/8": "10.0.0.0/8", "10.0.0": "four numbers", "10.0.0.256": "four numbers",
 		"git.org:": "port", "git.org:0": "port", "git.org:65536": "port", "10.0.0.1:0": "port",
 		"127.0.0.1": "outside", "::1": "outside", "224.0.0.251": "outside", "::ffff:10.0.0.1": "outside", "fe80::1%eth0": "not an IP address",
@@ -73,9 +74,12 @@ func TestListMatchesNamesWildcardsAndSubnets(t *testing.T) {
 }
 
 // FuzzParse checks that an accepted list keeps its meaning when it is printed and parsed again, and never allows all
-// names.
+// names. What it allows a group, it allows nobody else.
 func FuzzParse(f *testing.F) {
 	for _, v := range []string{"api.github.com,*.pypi.org,10.0.0.0/8", "[fd00::1]:53,a:1", "*.*.a", "*.com"} {
+		f.Add(v)
+	}
+	for _, v := range []string{groupExample, "a,b->c:22\n* -> 10.0.0.0/8", "a -> 10.0.0.1:80, 10.0.0.1-9", "a- -> b", "a.org, b -> c,"} {
 		f.Add(v)
 	}
 	f.Fuzz(func(t *testing.T, v string) {
@@ -92,6 +96,17 @@ func FuzzParse(f *testing.F) {
 		}
 		if l.Knows("com") && !strings.Contains(strings.ToLower(v), "com") || l.Knows("") {
 			t.Errorf("%q allows too much: %s", v, l)
+		}
+		for _, e := range l {
+			if !slices.Contains(again, e) || len(again) != len(l) {
+				t.Errorf("%q: %+v, then %+v", v, l, again)
+			}
+			if slices.Contains(l.For(nil), e) != (e.Group == "") || !slices.Contains(l.For([]string{e.Group}), e) {
+				t.Errorf("%q: %+v applies to the wrong containers", v, e)
+			}
+		}
+		if len(l.For(nil).Nets()) != len(l.Nets()) || len(l.ExpandRanges().For(nil).Nets()) != len(l.For(nil).ExpandRanges().Nets()) {
+			t.Errorf("%q: the subnet of a group would be open to all containers", v)
 		}
 	})
 }

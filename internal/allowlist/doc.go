@@ -2,5 +2,5 @@
 //
 // It does no I/O, and does not resolve names.
 //
-// Entry points: [Parse], [List].
+// Entry points: [Parse], [List], [List.For].
 package allowlist

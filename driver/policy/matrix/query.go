@@ -99,7 +99,7 @@ func Ask(list []Network, q Question) (Answer, error) {
 			return a, err
 		}
 		if s.network.EgressAllow != "" && s.from.Member && !s.to.Member {
-			if d, err = s.network.egressAllowVerdict(s.to, q); err != nil {
+			if d, err = s.network.egressAllowVerdict(s.from, s.to, q); err != nil {
 				return a, err
 			}
 		}
@@ -119,11 +119,12 @@ func Ask(list []Network, q Question) (Answer, error) {
 
 // egressAllowVerdict returns the verdict of egress_allow for an address. It cannot decide for listed host names,
 // because the verdict then depends on the name that the program requests.
-func (n Network) egressAllowVerdict(to policy.Party, q Question) (policy.Decision, error) {
+func (n Network) egressAllowVerdict(from, to policy.Party, q Question) (policy.Decision, error) {
 	list, err := allowlist.Parse(n.EgressAllow)
 	if err != nil {
 		return policy.Decision{}, fmt.Errorf("egress_allow of network %s: %w", n.Title(), err)
 	}
+	list = list.For(from.Groups)
 	a, port := to.Addr, uint16(0)
 	if to.Host {
 		a, _ = netip.ParseAddr(q.To) // the word "host" yields the zero Addr, which matches no listed address

@@ -73,7 +73,8 @@ func TestQueryReturnsVerdictAndDecidingRule(t *testing.T) {
 	red := Network{ID: "123456", Policy: "policy=closed\nallow lan -> *\n", Members: []Member{{Names: []string{"other"}, Addrs: addrs("10.50.0.2")}}}
 	list := []Network{red, testNetwork()}
 	caged := Network{ID: "777777", Name: "caged", Policy: "policy=open\n",
-		EgressAllow: "api.github.com,10.8.0.0/16,192.168.1.5:11434,10.44.9.2", Members: []Member{
+		EgressAllow: "api.github.com,10.8.0.0/16,192.168.1.5:11434,10.44.9.2; ci -> git.example:22,192.168.1.6:5000", Members: []Member{
+			{Names: []string{"runner"}, Groups: []string{"ci"}, Addrs: addrs("10.60.0.3")},
 			{Names: []string{"agent"}, Addrs: addrs("10.60.0.2")}, {Addrs: addrs("10.44.9.2"), IsHost: true}, {Addrs: addrs("10.8.0.1"), IsHost: true},
 		}}
 	list = append(list, caged)
@@ -81,6 +82,9 @@ func TestQueryReturnsVerdictAndDecidingRule(t *testing.T) {
 	for question, want := range map[string]string{
 		"agent internet tcp 443":      "no caged " + byName,
 		"agent 8.8.8.8 tcp 22":        "no caged egress_allow",
+		"runner 8.8.8.8 tcp 22":       "no caged " + byName,
+		"runner 192.168.1.6 tcp 5000": "yes caged egress_allow",
+		"agent 192.168.1.6 tcp 5000":  "no caged egress_allow",
 		"agent internet":              "no caged egress_allow",
 		"agent 10.8.3.4 udp 53":       "yes caged egress_allow",
 		"agent 192.168.1.5 tcp 11434": "yes caged egress_allow",

@@ -97,11 +97,16 @@ func reverse(zones []zone, a netip.Addr) (name string, ok bool) {
 	return "", false
 }
 
-// zonesOf returns the networks of the container that has address a on the network first, starting with first. As with
-// Docker's own DNS, a container resolves the names on all its networks.
-func (s *Server) zonesOf(first zone, a netip.Addr) []zone {
-	list := []zone{first}
-	id, _ := first.ContainerAt(first.rec, a)
+// zonesOf returns the networks with dns=true of the container that has address a on the network first, starting with
+// first. As with Docker's own DNS, a container resolves the names on all its networks.
+func (s *Server) zonesOf(first zone, a netip.Addr) (list []zone) {
+	id, ok := first.ContainerAt(first.rec, a)
+	if !ok {
+		return nil
+	}
+	if first.rec.Options.DNS {
+		list = append(list, first)
+	}
 	for _, z := range s.all() {
 		var attached bool
 		switch {
@@ -116,6 +121,18 @@ func (s *Server) zonesOf(first zone, a netip.Addr) []zone {
 		}
 	}
 	return list
+}
+
+// Find looks up the name of a container, for the client that has the address from on network n. That network need not
+// have dns=true itself. ok is false if none of the client's networks has the name.
+func (s *Server) Find(n record.Network, name string, from netip.Addr) (list []netip.Addr, ok bool) {
+	return find(s.zonesOf(zone{Directory: s.c.Directory(n), rec: n}, from), name, false)
+}
+
+// Reverse is like Find, but looks up the name of an address. It returns "" if there is none.
+func (s *Server) Reverse(n record.Network, a, from netip.Addr) string {
+	name, _ := reverse(s.zonesOf(zone{Directory: s.c.Directory(n), rec: n}, from), a)
+	return name
 }
 
 // forContainers returns the resolver for a network's containers on this host.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/datapath"
 )
 
@@ -152,6 +153,36 @@ func TestResolverStopsForwardingWhenPolicyLetsNothingLeave(t *testing.T) {
 	for l, c := range s.listeners() {
 		if _, runsOn := before[l]; c.Forward || runsOn && l.network != "" {
 			t.Errorf("the resolver at %s: forwards %t, is kept %t", l.at, c.Forward, runsOn)
+		}
+	}
+}
+
+// A resolver at the gateway would forward the queries for names that egress_allow lacks.
+func TestNetworkWithEgressAllowGetsNoResolverAtItsGateway(t *testing.T) {
+	s := newServer()
+	z := open(t, s, "front", "10.1.0.1/24", "a.test=web", record.EgressDriver)
+	z.rec.Options.EgressAllow = allowlist.List{{Name: "site.example"}}
+	s.replace("front", z)
+	if all := s.listeners(); len(all) != 1 || all[listener{at: s.c.Host}].Find == nil {
+		t.Errorf("listeners: %v", all)
+	}
+	if list, _ := s.Find(z.rec, "guest", netip.MustParseAddr("10.1.0.2")); fmt.Sprint(list) != "[10.1.0.3]" {
+		t.Errorf("the egress proxy finds guest at %v", list)
+	}
+}
+
+func TestClientOnNetworkWithoutDNSFindsNamesOfItsOtherNetworks(t *testing.T) {
+	s := newServer()
+	open(t, s, "back", "10.2.0.1/24", "b.test=db", record.EgressNone)
+	front := record.Network{ID: "front"}
+	for client, want := range map[string]string{"10.1.0.2": "[10.2.0.3] db.back", "10.1.0.3": "[] ", "10.1.0.9": "[] "} {
+		from := netip.MustParseAddr(client)
+		list, _ := s.Find(front, "db", from)
+		if got := fmt.Sprint(list, " ", s.Reverse(front, netip.MustParseAddr("10.2.0.3"), from)); got != want {
+			t.Errorf("%s finds %q, want %q", client, got, want)
+		}
+		if list, ok := s.Find(front, "guest", from); ok {
+			t.Errorf("%s finds %v on a network without dns=true", client, list)
 		}
 	}
 }

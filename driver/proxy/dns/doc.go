@@ -6,5 +6,5 @@
 //
 // Server.mu guards the list of networks. It is never held during a call to a Directory.
 //
-// Entry points: [New], [Server.Open], [Server.Close], [Server.Run].
+// Entry points: [New], [Server.Open], [Server.Close], [Server.Run], [Server.Find].
 package dns

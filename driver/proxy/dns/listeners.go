@@ -84,6 +84,9 @@ func (s *Server) listeners() map[listener]resolver.Config {
 	all := map[listener]resolver.Config{}
 	for _, z := range s.all() {
 		all[listener{at: s.c.Host}] = s.forHost()
+		if !z.rec.Options.HasGatewayDNS() {
+			continue
+		}
 		for _, a := range z.bridge.Addrs {
 			all[listener{z.rec.ID, netip.AddrPortFrom(a.Addr(), resolver.Port), z.forwards()}] = s.forContainers(z)
 		}

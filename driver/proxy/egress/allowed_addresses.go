@@ -11,7 +11,8 @@ import (
 )
 
 // reachable reports whether an allowed name may resolve to an address. The name's owner chooses its addresses, so a
-// private or local address must be in a listed subnet, and an address of this host must be listed individually.
+// private or local address must be in a listed subnet, and an address of this host must be listed individually. Such
+// entries have no group.
 func (n *network) reachable(ctx context.Context, a netip.Addr) bool {
 	if a.Is4In6() {
 		return false
@@ -27,25 +28,25 @@ func (n *network) reachable(ctx context.Context, a netip.Addr) bool {
 	case own:
 		return alone(a) || alone(behind)
 	}
-	return !policy.Private(a) && !near || n.listed(a, 0)
+	return !policy.Private(a) && !near || listed(n.allowed, a, 0)
 }
 
 // listed reports whether an address is listed with that port; 0 means without a port. A NAT64 address may be listed
 // in its IPv4 or IPv6 form.
-func (n *network) listed(a netip.Addr, port uint16) bool {
-	return n.allowed.Addr(a, port) || n.allowed.Addr(policy.Behind(a), port)
+func listed(list allowlist.List, a netip.Addr, port uint16) bool {
+	return list.Addr(a, port) || list.Addr(policy.Behind(a), port)
 }
 
-// nameOf returns a cached name of the address, and whether that name is allowed on the port. If several names are
-// allowed, it returns "" and true.
-func (n *network) nameOf(to netip.AddrPort) (name string, ok bool) {
+// nameOf returns a cached name of the address, and whether a client's list allows that name on the port. If it allows
+// several, nameOf returns "" and true.
+func (n *network) nameOf(list allowlist.List, to netip.AddrPort) (name string, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for other, a := range n.names {
-		if until, known := a.known[to.Addr()]; !known || time.Now().After(until) {
+		if until, known := a.known[to.Addr()]; !known || time.Now().After(until) || !list.Knows(other) {
 			continue
 		}
-		switch allowed := n.allowed.Name(other, to.Port()); {
+		switch allowed := list.Name(other, to.Port()); {
 		case allowed && ok:
 			return "", true
 		case allowed || !ok:

@@ -33,16 +33,17 @@ type network struct {
 	Config
 	rec      record.Network
 	bridge   string
-	allowed  allowlist.List
+	allowed  allowlist.List // the entries of all groups; see allowedFor
 	log      logrus.FieldLogger
 	inflight singleflight.Group
 	pending  supervise.Tally[netip.Addr] // the number of running lookups, by container address
 	refused  refusals
 	files    int // the number of file descriptors of the network's connections; see Config.Enter
 
-	mu    sync.Mutex
-	names map[string]answer
-	slow  map[netip.Addr]time.Time // for each slow address, the time until which it is dialed last
+	mu      sync.Mutex
+	clients map[*client]bool         // the open connections
+	names   map[string]answer        // the cache, which all groups share
+	slow    map[netip.Addr]time.Time // for each slow address, the time until which it is dialed last
 }
 
 // answer is the cached DNS answer for a name.
@@ -55,15 +56,23 @@ type answer struct {
 func newNetwork(c Config, rec record.Network, bridge string) *network {
 	return &network{
 		Config: c, rec: rec, bridge: bridge, allowed: rec.Options.EgressAllow, log: c.Log.WithField("network", rec.ID),
-		names: map[string]answer{}, slow: map[netip.Addr]time.Time{},
+		clients: map[*client]bool{}, names: map[string]answer{}, slow: map[netip.Addr]time.Time{},
 	}
 }
 
-// find answers a DNS query. A name that is not allowed gets no address, and IPv6 addresses without a route on the
-// host are omitted. It reports false if the lookup failed, so that the container may retry.
+// find answers a DNS query. The names of containers come first. Another name gets no address unless it is allowed, and
+// IPv6 addresses without a route on the host are omitted. find reports false if the lookup failed, so that the container
+// may retry.
 func (n *network) find(ctx context.Context, name string, from netip.Addr) ([]netip.Addr, bool) {
+	if list, ok := n.Containers.Find(n.rec, name, from); ok {
+		return list, true
+	}
 	if !n.allowed.Knows(name) {
 		n.refuse(from, name, "name not allowed")
+		return nil, true
+	}
+	if !n.allowedFor(from).Knows(name) {
+		n.refuse(from, name, "name allowed only for other groups")
 		return nil, true
 	}
 	a, err := n.lookup(ctx, name, from)

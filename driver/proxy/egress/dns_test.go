@@ -25,7 +25,8 @@ func testNetwork(t *testing.T, allow string) *network {
 	local := func(_ context.Context, a netip.Addr) (near, own bool, err error) {
 		return host.Contains(a), host.Addr() == a, nil
 	}
-	return newNetwork(Config{Local: local, Log: logrus.New()}, record.Network{Options: record.Options{EgressAllow: list}}, "")
+	config := Config{Local: local, Groups: groupsByAddress{}.of, Containers: containerNames{}, Log: logrus.New()}
+	return newNetwork(config, record.Network{Options: record.Options{EgressAllow: list}}, "")
 }
 
 // The owner of an allowed name cannot point the name at an internal address. Even a listed subnet does not allow this
@@ -103,7 +104,7 @@ func TestRefusalTextIsSanitized(t *testing.T) {
 // A NAT64 address may be listed in its IPv6 form, or by its embedded IPv4 address.
 func TestNAT64AddressMatchesAllowlistInBothForms(t *testing.T) {
 	for allow, want := range map[string]bool{"[64:ff9b::808:808]:853": true, "8.8.8.8:853": true, "8.8.8.8:53": false, "8.8.4.4:853": false} {
-		if got := testNetwork(t, allow).listed(netip.MustParseAddr("64:ff9b::808:808"), 853); got != want {
+		if got := listed(testNetwork(t, allow).allowed, netip.MustParseAddr("64:ff9b::808:808"), 853); got != want {
 			t.Errorf("%s: %t, want %t", allow, got, want)
 		}
 	}

@@ -7,6 +7,8 @@
 // On ports 80 and 443, the name in the Host header or the TLS server name decides. On any other port, the
 // destination must be an address that the DNS server returned for an allowed name.
 //
+// An entry with a group counts only for the containers of that group. The client's address says which container asks.
+//
 // Locking: a supervise.Set guards the networks, and network.mu guards a network's caches. No lock is held during I/O.
 //
 // Entry points: [New], [Gate.Open], [Gate.Run], [Gate.Refused].

@@ -11,6 +11,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/resolver"
 	"github.com/weftnet/weft/internal/supervise"
@@ -22,7 +23,17 @@ type Config struct {
 	Local func(ctx context.Context, a netip.Addr) (near, own bool, err error)
 	// Enter admits a container's connection under the same limits as a published port: see [ports.Sockets.Enter].
 	Enter func(from netip.Addr, ofNetwork *int, end func()) (leave func(), ok bool)
-	Log   logrus.FieldLogger
+	// Groups returns the groups of the container of this host that has an address on a network, given by its ID.
+	Groups func(network string, a netip.Addr) []string
+	// Containers knows the names of containers on networks with dns=true.
+	Containers Directory
+	Log        logrus.FieldLogger
+}
+
+// Directory looks up containers for the client that has the address from on network n. Its methods do not block.
+type Directory interface {
+	Find(n record.Network, name string, from netip.Addr) (list []netip.Addr, ok bool)
+	Reverse(n record.Network, a, from netip.Addr) (name string)
 }
 
 // Gate serves DNS and the proxy for all networks with egress_allow.
@@ -56,6 +67,13 @@ func (g *Gate) Open(rec record.Network, bridge string) {
 // Close stops serving a network, and closes its connections.
 func (g *Gate) Close(id string) { g.networks.Remove(id) }
 
+// Disconnect closes the connections from an address of a network.
+func (g *Gate) Disconnect(id string, a netip.Addr) {
+	if n := g.networks.Members()[id]; n != nil {
+		n.disconnect(a)
+	}
+}
+
 // Run serves all networks until ctx ends.
 func (g *Gate) Run(ctx context.Context) error { return g.networks.Run(ctx) }
 
@@ -72,7 +90,7 @@ func (n *network) serve(ctx context.Context) {
 		names := resolver.Config{
 			At: netip.AddrPortFrom(at, datapath.NamesPort), Link: n.bridge, Permits: n.isContainerAddr,
 			Find: func(name string, from netip.Addr) ([]netip.Addr, bool) { return n.find(ctx, name, from) },
-			Name: noName,
+			Name: func(a, from netip.Addr) (string, bool) { return n.Containers.Reverse(n.rec, a, from), true },
 		}
 		all.Go(func() { n.keepRunning(ctx, "DNS", func() error { return resolver.Run(ctx, names) }) })
 		all.Go(func() {
@@ -100,8 +118,10 @@ func (n *network) isContainerAddr(a netip.Addr) bool {
 	return ok && s.Gateway.Addr() != a
 }
 
-// noName answers every reverse lookup with "no such name".
-func noName(netip.Addr, netip.Addr) (string, bool) { return "", true }
+// allowedFor returns the entries that apply to the container that has an address now.
+func (n *network) allowedFor(from netip.Addr) allowlist.List {
+	return n.allowed.For(n.Groups(n.rec.ID, from))
+}
 
 // listen accepts connections until ctx ends.
 func (n *network) listen(ctx context.Context, at netip.AddrPort, web *httpProxy) error {

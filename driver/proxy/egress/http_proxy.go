@@ -96,7 +96,7 @@ func (w *httpProxy) run() {
 				http.Error(out, "weft: malformed URI", http.StatusBadRequest)
 				return
 			}
-			if r.Method == http.MethodConnect || !w.n.allowed.Name(name, allowlist.HTTP) {
+			if r.Method == http.MethodConnect || !c.allowed.Name(name, allowlist.HTTP) {
 				w.n.refuse(c.from, name, "HTTP host not allowed")
 				http.Error(out, "weft: egress_allow of this container's network does not allow this host", http.StatusForbidden)
 				return

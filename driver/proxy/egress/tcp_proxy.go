@@ -34,7 +34,7 @@ func (n *network) proxy(ctx context.Context, c *client, web *httpProxy) {
 	var server *net.TCPConn
 	var received []byte
 	switch {
-	case n.listed(to.Addr(), to.Port()): // the address is listed with this port; addresses allowed on all ports bypass the proxy
+	case listed(c.allowed, to.Addr(), to.Port()): // the address is listed with this port; addresses allowed on all ports bypass the proxy
 		server, err = n.dial(ctx, to.Port(), to.Addr())
 	case to.Port() == allowlist.HTTP:
 		web.handle(c, to.Addr())
@@ -42,7 +42,7 @@ func (n *network) proxy(ctx context.Context, c *client, web *httpProxy) {
 	case to.Port() == allowlist.HTTPS:
 		server, received, err = n.connectTLS(ctx, c, to.Addr())
 	default:
-		name, ok := n.nameOf(to)
+		name, ok := n.nameOf(c.allowed, to)
 		err = errors.ErrUnsupported // err keeps this value if the connection is refused
 		switch {
 		case ok && name == "": // several allowed names have this address
@@ -72,8 +72,11 @@ func (n *network) proxy(ctx context.Context, c *client, web *httpProxy) {
 // client is a container's connection. It counts against the limits until it is closed.
 type client struct {
 	*net.TCPConn
-	from  netip.Addr
-	leave func()
+	from netip.Addr
+	// allowed has the entries of the container that opened the connection. Another may have its address by now.
+	allowed allowlist.List
+	reset   func() // reset ends the connection from any goroutine.
+	leave   func()
 }
 
 // Close implements [net.Conn].
@@ -88,11 +91,45 @@ func (n *network) admit(ctx context.Context, c *net.TCPConn) (*client, bool) {
 	from := c.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
 	ctx, end := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { _, _ = c.SetLinger(0), c.Close() })
-	if n.isContainerAddr(from) {
-		if leave, ok := n.Enter(from, &n.files, end); ok {
-			return &client{c, from, sync.OnceFunc(func() { leave(); end() })}, true
+	if !n.isContainerAddr(from) {
+		end()
+		return nil, false
+	}
+	leave, ok := n.Enter(from, &n.files, end)
+	if !ok {
+		end()
+		return nil, false
+	}
+	admitted := &client{TCPConn: c, from: from, reset: end}
+	admitted.leave = sync.OnceFunc(func() {
+		n.untrack(admitted)
+		leave()
+		end()
+	})
+	n.track(admitted) // In this order, disconnect misses no connection that has the list of an earlier container.
+	admitted.allowed = n.allowedFor(from)
+	return admitted, true
+}
+
+func (n *network) track(c *client) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.clients[c] = true
+}
+
+func (n *network) untrack(c *client) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	delete(n.clients, c)
+}
+
+// disconnect resets the connections from an address.
+func (n *network) disconnect(from netip.Addr) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for c := range n.clients {
+		if c.from == from {
+			c.reset()
 		}
 	}
-	end()
-	return nil, false
 }

@@ -28,7 +28,7 @@ func (n *network) connectTLS(ctx context.Context, c *client, origDst netip.Addr)
 	case errors.Is(err, errNoData): // a port probe is not recorded as a refusal
 	case err != nil:
 		n.refuse(c.from, to, err.Error())
-	case !n.allowed.Name(name, allowlist.HTTPS):
+	case !c.allowed.Name(name, allowlist.HTTPS):
 		n.refuse(c.from, name, "TLS server name not allowed")
 		err = errors.ErrUnsupported
 	default:

@@ -55,6 +55,8 @@ var singleHostNetworks = []network{
 		run: []container{{name: "changed1", options: []string{"group=web"}}}},
 	{name: "sandbox", args: "--subnet 10.210.0.0/24", options: []string{"egress_allow=pypi.test,*.files.test,git.test:22,10.99.0.254:8080"},
 		run: []container{{name: "sandbox1"}}},
+	{name: "sites", args: "--subnet 10.239.0.0/24", options: []string{"egress_allow=pypi.test; app -> pay.test,10.99.0.254:8080"},
+		run: []container{{name: "sites-app", options: []string{"group=app"}}}},
 	{name: "slow", args: "--subnet 10.211.0.0/24", options: []string{"rate_in=200mbit", "rate_out=20mbit", "burst=64kb", "dscp=cs1"}, run: []container{
 		{name: "slow1"},
 		{name: "slow2", options: []string{"rate_out=50mbit", "dscp=ef"}},

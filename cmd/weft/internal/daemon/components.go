@@ -111,10 +111,11 @@ func recoverComponents(ctx context.Context, s Settings, yieldLock func(), log *l
 	if p.cluster, err = newCluster(ctx, s, p, id, name, log); err != nil {
 		return p, err
 	}
-	p.egress = egress.New(egress.Config{Local: p.kernel.Local, Enter: p.kernel.Enter, Log: log})
 	if p.dns, err = newNameServer(p, s.instance, log); err != nil {
 		return p, err
 	}
+	groups := func(network string, a netip.Addr) []string { return p.driver.GroupsAt(network, a) }
+	p.egress = egress.New(egress.Config{Local: p.kernel.Local, Enter: p.kernel.Enter, Groups: groups, Containers: p.dns, Log: log})
 	p.discovery = newDiscoveryRelay(p, name, log)
 	if p.driver, err = driver.New(p.driverConfig(s, name, boot, lost, log)); err != nil {
 		return p, err

@@ -9,10 +9,11 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/allowlist"
+	"github.com/weftnet/weft/internal/engine"
 )
 
-// egressAllowlist returns the name of the sender's network and its egress_allow, if that list applies to the
-// receiver.
+// egressAllowlist returns the name of the sender's network and the entries of its egress_allow that count for the
+// sender, if that option applies to the receiver.
 func (f *Facts) egressAllowlist() (string, allowlist.List) {
 	from, _ := f.From.endpoint()
 	to, _ := f.To.endpoint()
@@ -23,8 +24,21 @@ func (f *Facts) egressAllowlist() (string, allowlist.List) {
 	if f.To.Kind == Address && slices.ContainsFunc(n.Subnets, func(s status.Subnet) bool { return s.Pool.Contains(f.To.Addr) }) {
 		return "", nil // the receiver is a container of this network on another host
 	}
+	return from.NetworkName, egressAllowOf(n).For(endpointStatus(f.Endpoints, from).Groups)
+}
+
+// egressAllowOf returns a network's egress_allow, with the entries of all groups.
+func egressAllowOf(n status.Network) allowlist.List {
 	list, _ := allowlist.Parse(n.Options["egress_allow"]) // the plugin has validated the option
-	return from.NetworkName, list
+	return list
+}
+
+// endpointStatus returns what weft knows of an endpoint, or the zero value.
+func endpointStatus(known []status.Endpoint, e engine.Endpoint) status.Endpoint {
+	if i := slices.IndexFunc(known, func(x status.Endpoint) bool { return x.ID == e.ID }); i >= 0 {
+		return known[i]
+	}
+	return status.Endpoint{}
 }
 
 // listed reports whether egress_allow allows the receiver's address.
@@ -56,22 +70,34 @@ func (w *pathCheck) checkEgress() {
 	}
 }
 
-// egressRefused returns the cause for a receiver that egress_allow lacks. An entry counts for the whole network, and
-// opens all ports unless it has one, so the remedy says that.
+// egressRefused returns the cause for a receiver that egress_allow lacks. An entry without a port opens all ports for
+// the whole network, so the remedy says that.
 func (f *Facts) egressRefused() cause {
 	from, _ := f.From.endpoint()
 	_, list := f.egressAllowlist()
 	entry := f.To.Addr.String()
 	allowed := "all traffic to that address"
+	group := everyContainer
 	if f.Port != 0 && !f.UDP {
 		if f.site() && !list.Name(f.To.Name, f.Port) {
 			entry = f.To.Name
 		}
 		entry = net.JoinHostPort(entry, fmt.Sprint(f.Port))
 		allowed = "that"
+		group = f.smallestGroup(endpointStatus(f.Endpoints, from))
 	}
-	do := fmt.Sprintf("to allow %s for all containers of network %s: %s",
-		allowed, from.NetworkName, f.changeAdvice(from, netchange.Option("egress_allow", list.String()+","+entry)))
+	senders := "all containers"
+	if group != everyContainer {
+		senders = "group " + group
+		entry = group + " -> " + entry
+	}
+	n, _ := f.network(from.Network)
+	value := n.Options["egress_allow"] + "; " + entry
+	if extended, err := allowlist.Parse(value); err == nil {
+		value = extended.String()
+	}
+	do := fmt.Sprintf("to allow %s for %s of network %s: %s",
+		allowed, senders, from.NetworkName, f.changeAdvice(from, netchange.Option("egress_allow", value)))
 	if f.To.Kind == Container { // With an entry, weft would still keep two bridges apart.
 		do = f.joinAdvice()
 	}

@@ -124,6 +124,11 @@ func (l *lookup) settingsCause() cause {
 	case l.noResolver:
 		c.why += ", which started while the host had no DNS server"
 		c.do = l.restartAdvice().Text("once the host's /etc/resolv.conf has a nameserver: ")
+	case l.hasOption("egress_allow") && len(l.weftServers()) > 0 && !l.queriesEgressProxy():
+		c.do = fmt.Sprintf("run %s with --dns %s (Compose: dns); weft answers in its place, "+
+			"for the sites of egress_allow and for containers", sender, publicDNS)
+	case l.hasOption("egress_allow") && len(l.servers) > 0:
+		c.do = "weft status refused; if the name leads to a private address, egress_allow must list that too" + l.aliasHint()
 	case l.queriesWeft():
 		c.do = "check the name, and the servers in the host's /etc/resolv.conf, which weft asks for other names; weft logs" + l.aliasHint()
 	case len(l.weftServers()) > 0 && (l.Status == stubresolver.NotFound || l.advertised):
@@ -133,8 +138,6 @@ func (l *lookup) settingsCause() cause {
 		c.why += ", which is only on internal networks"
 		c.do = fmt.Sprintf("to let %s reach only that site%s, run it with --dns on a second network that has egress_allow (docs/egress.md); or, %s",
 			sender, l.facts.From.portsOpenToo(), l.facts.letOutEverywhereAdvice())
-	case len(l.servers) > 0 && l.hasOption("egress_allow"):
-		c.do = "weft status refused; if the name leads to a private address, egress_allow must list that too"
 	case len(l.servers) > 0:
 		c.do = fmt.Sprintf("check its DNS server %s, or run %s with another --dns (Compose: dns)", l.servers[0], sender)
 	case l.hasLimitedEgress():
@@ -147,11 +150,10 @@ func (l *lookup) settingsCause() cause {
 
 // withDNSHint adds to the error for an unknown name why weft's DNS may not have supplied it.
 func (l *lookup) withDNSHint(src Sources, err error) error {
-	servers := l.weftServers()
-	if len(servers) == 0 || l.queriesWeft() {
+	if len(l.weftServers()) == 0 || l.queriesWeft() {
 		return fmt.Errorf("%w%s%s", err, l.aliasHint(), l.overlayHint(src))
 	}
-	return fmt.Errorf("%w; for the names that weft serves, run %s with --dns %s", err, l.sender.Name, servers[0])
+	return fmt.Errorf("%w; for the names that weft serves, run %s with --dns %s", err, l.sender.Name, l.advisedServer())
 }
 
 func (l *lookup) restartAdvice() remedy.Advice {

@@ -10,7 +10,6 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
-	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -99,22 +98,42 @@ func checkRemoteName(ctx context.Context, src Sources, q Question, a Answer) Ans
 	}
 	why := fmt.Sprintf("%s answers, but the name does not resolve: outside a swarm, Docker knows only this host's containers", a.ToAddress)
 	do := fmt.Sprintf("run %s with --add-host %s:%s", l.sender.Name, l.name, a.ToAddress)
-	if servers := l.weftServers(); len(servers) > 0 {
-		do = fmt.Sprintf("run %s with --dns %s", l.sender.Name, servers[0])
+	if len(l.weftServers()) > 0 {
+		do = fmt.Sprintf("run %s with --dns %s", l.sender.Name, l.advisedServer())
 	} else if i := slices.IndexFunc(l.networks, func(n status.Network) bool { return n.Mode == record.ModeOverlay }); i >= 0 {
 		do += "; or set --dns (Compose: dns) to the network's gateway, and on each host: " + netchange.AdviceFor(src.Engine, l.networks[i], "-o dns=true")
 	}
 	return a.stoppedBy(cause{NameUnknown, l.name, why, do})
 }
 
-// refusesName reports whether the sender has an egress_allow that lacks the receiver's name.
+// refusesName reports whether the receiver's name is a site's, and the sender has an egress_allow that lacks it.
 func (src Sources) refusesName(q Question) bool {
 	sender, _, _ := resolveSide(src.Engine, q.From) // Collect reports a wrong sender
 	name := dnsName(q.To)
-	return strings.Contains(name, ".") && slices.ContainsFunc(src.networksOf(sender.Endpoints), func(n status.Network) bool {
-		list, _ := allowlist.Parse(n.Options["egress_allow"]) // the plugin has validated the option
-		return len(list) > 0 && !list.Knows(name)
-	})
+	if !strings.Contains(name, ".") || src.remoteAddress(q).IsValid() || src.mayNameContainer(name, sender.Endpoints) {
+		return false
+	}
+	var known []status.Endpoint
+	for _, h := range src.Hosts {
+		known = append(known, h.Endpoints...)
+	}
+	for _, e := range sender.Endpoints {
+		for _, n := range src.networksOf([]engine.Endpoint{e}) {
+			if list := egressAllowOf(n); len(list) > 0 && !list.For(endpointStatus(known, e).Groups).Knows(name) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// mayNameContainer reports whether a name is CONTAINER.NETWORK on the network of one of the endpoints, or may be in
+// that network's option names.
+func (src Sources) mayNameContainer(name string, endpoints []engine.Endpoint) bool {
+	name = strings.TrimSuffix(name, ".internal")
+	qualifies := func(e engine.Endpoint) bool { return strings.HasSuffix(name, "."+strings.ToLower(e.NetworkName)) }
+	hasNames := func(n status.Network) bool { return n.Options["names"] != "" }
+	return slices.ContainsFunc(endpoints, qualifies) || slices.ContainsFunc(src.networksOf(endpoints), hasNames)
 }
 
 // unprobed returns the answer for a name that led to no probe.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -19,6 +20,9 @@ const lookupTimeout = 5 * time.Second
 
 // embeddedDNS is the address of Docker's DNS server in a container.
 var embeddedDNS = netip.MustParseAddr("127.0.0.11")
+
+// publicDNS is the --dns that is advised with egress_allow. Any public address will do, because weft answers in its place.
+var publicDNS = netip.MustParseAddr("1.1.1.1")
 
 // lookup is the result of resolving a name in the sender.
 type lookup struct {
@@ -150,9 +154,33 @@ func (l *lookup) weftServers() (list []netip.Addr) {
 	return list
 }
 
-// queriesWeft reports whether one of the sender's DNS servers is weft's.
+// advisedServer returns the --dns with which a sender that has weftServers finds all its names.
+func (l *lookup) advisedServer() netip.Addr {
+	if l.hasOption("egress_allow") {
+		return publicDNS
+	}
+	return l.weftServers()[0]
+}
+
+// queriesWeft reports whether one of the sender's DNS servers has the names of dns=true.
 func (l *lookup) queriesWeft() bool {
+	if len(l.weftServers()) > 0 && l.queriesEgressProxy() {
+		return true
+	}
 	return slices.ContainsFunc(l.weftServers(), func(a netip.Addr) bool { return slices.Contains(l.servers, a) })
+}
+
+// queriesEgressProxy reports whether the sender has a network with egress_allow, and a DNS server in whose place weft
+// answers there: a public address, or that network's gateway.
+func (l *lookup) queriesEgressProxy() bool {
+	isPublic := func(a netip.Addr) bool { return !policy.Private(a) }
+	hasQueriedGateway := func(s status.Subnet) bool {
+		gateway, err := netip.ParseAddr(s.Gateway)
+		return err == nil && slices.Contains(l.servers, gateway)
+	}
+	return slices.ContainsFunc(l.networks, func(n status.Network) bool {
+		return n.Options["egress_allow"] != "" && (slices.ContainsFunc(l.servers, isPublic) || slices.ContainsFunc(n.Subnets, hasQueriedGateway))
+	})
 }
 
 // hasLimitedEgress reports whether one of the sender's networks has egress_allow or an egress gateway.

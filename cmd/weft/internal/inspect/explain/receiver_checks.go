@@ -65,7 +65,7 @@ func (s Side) location() string {
 func (w *pathCheck) listenPort() uint16 {
 	sender, _ := w.From.endpoint()
 	n, _ := w.network(sender.Network)
-	if w.Port != datapath.DNSPort || n.Options["dns"] == "" {
+	if w.Port != datapath.DNSPort || n.Options["dns"] == "" || n.Options["egress_allow"] != "" {
 		return w.Port
 	}
 	for _, s := range n.Subnets {

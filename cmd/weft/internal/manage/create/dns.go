@@ -16,9 +16,7 @@ func (n network) hasDNS() bool {
 }
 
 // allowsDNS reports whether the network has no option that conflicts with dns=true.
-func (n network) allowsDNS() bool {
-	return n.options["egress_allow"] == "" && n.ipam[options.Tenant] == ""
-}
+func (n network) allowsDNS() bool { return n.ipam[options.Tenant] == "" }
 
 func (n network) servesNames() bool { return n.hasDNS() && n.gateway.IsValid() }
 

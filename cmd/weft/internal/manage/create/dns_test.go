@@ -3,6 +3,8 @@ package create
 import (
 	"strings"
 	"testing"
+
+	"github.com/weftnet/weft/internal/cluster"
 )
 
 func TestWithheldDNSWarnsOnlyOfNetworksWithLimitedEgress(t *testing.T) {
@@ -39,4 +41,10 @@ func TestFirstContainerWithEgressAllowHasDNS(t *testing.T) {
 	if err := c.report(n); err != nil || !strings.Contains(out.String(), "docker run -d --network sandbox --dns 1.1.1.1 nginx") {
 		t.Errorf("%v\n%s", err, out.String())
 	}
+}
+
+func TestOverlayWithEgressAllowGetsNames(t *testing.T) {
+	c := clustered(cluster.Survey{})
+	c.HasNames = true
+	expect(t, c, Flags{Overlay: true, Options: []string{"egress=driver", "egress_allow=pypi.org"}}, "-o dns=true", "--dns 10.168.128.1 nginx")
 }

@@ -91,7 +91,8 @@ func (p *Plan) noteEffects(n status.Network) {
 	if servesNames && n.Mode == record.ModeOverlay {
 		p.notef("For names across hosts, update the other hosts too.")
 	}
-	if servesNames && len(n.Subnets) > 0 {
+	// With egress_allow, weft answers at any address that containers have as --dns.
+	if servesNames && len(n.Subnets) > 0 && p.move.To.Options["egress_allow"] == "" {
 		server := cmp.Or(n.Subnets[0].Gateway, "and the gateway's address")
 		p.notef("To look up weft's names, existing containers must be recreated with --dns %s, unless they have it.", server)
 	}
