@@ -74,6 +74,7 @@ func (w *pathCheck) checkEgress() {
 // the whole network, so the remedy says that.
 func (f *Facts) egressRefused() cause {
 	from, _ := f.From.endpoint()
+	n, _ := f.network(from.Network)
 	_, list := f.egressAllowlist()
 	entry := f.To.Addr.String()
 	allowed := "all traffic to that address"
@@ -84,14 +85,13 @@ func (f *Facts) egressRefused() cause {
 		}
 		entry = net.JoinHostPort(entry, fmt.Sprint(f.Port))
 		allowed = "that"
-		group = f.smallestGroup(endpointStatus(f.Endpoints, from))
+		group = f.smallestGroup(n, endpointStatus(f.Endpoints, from).Groups)
 	}
 	senders := "all containers"
 	if group != everyContainer {
 		senders = "group " + group
 		entry = group + " -> " + entry
 	}
-	n, _ := f.network(from.Network)
 	value := n.Options["egress_allow"] + "; " + entry
 	if extended, err := allowlist.Parse(value); err == nil {
 		value = extended.String()
