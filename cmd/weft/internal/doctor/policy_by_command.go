@@ -5,7 +5,6 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
-	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
@@ -23,14 +22,15 @@ func checkPoliciesByCommand(f Facts) (list []health.Finding) {
 				continue
 			}
 			rules, err := policy.Parse(p.Policies[n.ID])
-			ofOptions := f.policyOfOptions(n.ID)
+			inDocker := f.dockerNetwork(n.ID)
+			ofOptions, _ := record.PolicyOf(inDocker.Options) // A stored network may have rules that a new one is refused.
 			if err != nil || rules.Equal(ofOptions) {
 				continue
 			}
 			var x health.Finding
 			switch {
 			case ignoresNewOptions(n) && !ofOptions.Zero():
-				x = policyOverridden(n, rules, ofOptions)
+				x = policyOverridden(inDocker, rules, ofOptions)
 			case rules.Zero(): // Losing this policy allows no more traffic.
 				continue
 			default:
@@ -49,21 +49,20 @@ func ignoresNewOptions(n status.Network) bool {
 	return n.PolicyAdopted && n.Mode == record.ModeOverlay && !swarm.IsNetwork(n.ID)
 }
 
-func policyOverridden(n status.Network, inEffect, ofOptions policy.Policy) health.Finding {
-	command := remedy.SetPolicy(hoststatus.Title(n), ofOptions.FileToReplace(inEffect))
+func policyOverridden(n engine.Network, inEffect, ofOptions policy.Policy) health.Finding {
+	command := remedy.SetPolicy(n.Name, ofOptions.FileToReplace(inEffect))
 	x := health.PolicyOverridden.Of("network "+terminal.Short(n.ID), "")
 	return x.Doing("if the options are outdated, correct them and create the network again; otherwise, apply their policy on all hosts: %s", command)
 }
 
-// policyOfOptions returns the policy in a network's options. It is zero if that is unknown.
-func (f Facts) policyOfOptions(id string) policy.Policy {
+// dockerNetwork returns the network with an ID as Docker shows it, or the zero value.
+func (f Facts) dockerNetwork(id string) engine.Network {
 	if f.Engine == nil {
-		return policy.Policy{}
+		return engine.Network{}
 	}
 	at := slices.IndexFunc(f.Engine.Networks, func(n engine.Network) bool { return n.ID == id })
 	if at < 0 {
-		return policy.Policy{}
+		return engine.Network{}
 	}
-	p, _ := record.PolicyOf(f.Engine.Networks[at].Options) // A stored network may have rules that a new one is refused.
-	return p
+	return f.Engine.Networks[at]
 }

@@ -44,7 +44,7 @@ func TestOverlayWhoseOptionsLostAgainstSetPolicyIsReported(t *testing.T) {
 		"set afterwards":  {"policy=closed", closed, false, health.PolicyTemporary, ""},
 	} {
 		p := Plugin{Policies: map[string]string{"n1": c.inEffect}}
-		p.Networks = []status.Network{{ID: "n1", Name: "blue", Mode: "overlay", PolicyByCommand: true, PolicyAdopted: c.adopted}}
+		p.Networks = []status.Network{{ID: "n1", Mode: "overlay", PolicyByCommand: true, PolicyAdopted: c.adopted}}
 		n := engine.Network{ID: "n1", Name: "blue"}
 		n.Options = c.options
 		list := checkPoliciesByCommand(Facts{Plugins: []Plugin{p}, Engine: &engine.Engine{Networks: []engine.Network{n}}})
