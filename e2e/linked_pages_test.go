@@ -34,6 +34,7 @@ func TestPagesWorkInTheOrderOfTheirLinks(t *testing.T) {
 		},
 		twoHostsGuide: func() { followTwoHostsGuideAfterReadme(t, hosts) },
 		vpnGuide:      func() { newVPNReader(t, r.one).followsGuide() },
+		lockDownGuide: func() { newLockDownReader(t, hosts).followsGuide() },
 		backupGuide:   func() { backUpRunningHost(t, r.one) },
 	}
 	for _, guide := range guidesLinkedFromReadme(t) {

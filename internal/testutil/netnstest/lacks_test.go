@@ -141,6 +141,7 @@ func TestOnlyApprovedFilesSkipTests(t *testing.T) {
 		"e2e/neutron_test.go":                          "it needs Docker 28 or later, and make nightly runs it with 29",
 		"e2e/linked_pages_test.go":                     "it follows pages that are written for Docker 29, and make nightly runs it with 29",
 		"e2e/vpn_guide_test.go":                        "it needs the Compose of Docker 28 or later, and make nightly runs it with 28 and 29",
+		"e2e/lock_down_guide_test.go":                  "it needs Docker 29, with which make nightly runs it",
 		"e2e/released_test.go":                         "make released runs it",
 		"e2e/reachability_test.go":                     "it needs Docker 29, with which make test-all runs it",
 		"e2e/ipv6_forwarding_test.go":                  "the nftables backend needs Docker 29, with which make nightly runs it",
