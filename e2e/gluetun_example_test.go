@@ -53,11 +53,14 @@ func TestGluetunExampleForwardsProvidersPort(t *testing.T) {
 	}
 	w := parity.NewWorld(t, e, harness.Driver)
 	w.PIDs["web"] = e.ContainerPID(t, "example-web-1")
-	if got := w.DialFrom("web", "tcp", vpnSite+":7000", "-wait", harness.Patience()); got != "client sees 10.64.0.2" {
+	w.Learn("site", vpnSite)
+	if got := w.DialFrom("web", "tcp", "site:7000", "-wait", harness.Patience()); got != "client sees 10.64.0.2" {
 		t.Fatalf("through the tunnel: %s\n%s", got, e.Must(t, "logs", "example-gluetun-1"))
 	}
 	provider := e.LAN.Client
-	e.Sees(t, provider, "10.64.0.2:40002", "10.64.0.1")
+	// The visitor needs a public address, as on the internet: web has no route to private ones.
+	provider.Net(t, "ip", "route", "add", "10.64.0.2", "dev", "wgx"+provider.PID(), "src", vpnSite)
+	e.Sees(t, provider, "10.64.0.2:40002", vpnSite)
 	e.Sees(t, provider, harness.Host4+":8089", harness.Client4)
 	for _, closed := range []string{"10.64.0.2:40001", "10.64.0.2:80"} {
 		if out, _ := harness.Output(provider.InNet(harness.Suite.Probe, "dial", "tcp", closed)); !strings.Contains(out, `"err"`) {
