@@ -24,7 +24,7 @@ done
 out=$1/$version
 [ -z "${SIGN_KEY:-}" ] || [ -r "$SIGN_KEY" ] || { echo "SIGN_KEY=$SIGN_KEY: no such file" >&2; exit 2; }
 [ -z "$(ls -A "$out" 2>/dev/null)" ] || [ -e "$out/SHA256SUMS" ] || { echo "$out: has files, and is no earlier release; name an empty directory" >&2; exit 2; }
-nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 sbom=github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 minisign=aead.dev/minisign/cmd/minisign@v0.3.0
 
