@@ -44,8 +44,8 @@ func (d *Driver) announceJoinedLocked(ctx context.Context, n *network, e *endpoi
 	x := announcement{
 		network: n.id, onLAN: n.lanLinkLocked() != "",
 		Link: n.lanLinkLocked(), Addrs: e.rec.Addrs, MAC: e.rec.MAC, Starting: true,
+		Obsolete: func() bool { return !d.stillHolds(n, e) },
 	}
-	x.Obsolete = func() bool { return !d.stillHolds(n, e) }
 	if x.onLAN {
 		x.Urgent = d.noteStartOnLANLocked(n, e)
 	} else {

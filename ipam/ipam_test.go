@@ -94,19 +94,19 @@ func (h *testHost) start() {
 	h.log = hook
 	h.networks = drivertest.NoNetworks()
 	h.networks.NetworksWith = func(p netip.Prefix) []string { return h.held[p] }
-	c := testConfig{Answers: h.networks,
-		Config: Config{
-			Store: h.wrap(h.bolt), Log: log, Pools: h.pools, Shared: h.shared, HostID: "id-" + h.name, HostName: h.name, History: cmp.Or(h.keep, month),
-			Host:          func(context.Context) ([]netip.Prefix, error) { return h.host, nil },
-			LeaderAssigns: h.leaderAssigns,
-			Driver:        drivertest.New(h.networks),
+	c := testConfig{
+		Answers: h.networks,
+		Store:   h.wrap(h.bolt), Log: log, Pools: h.pools, Shared: h.shared, HostID: "id-" + h.name, HostName: h.name, History: cmp.Or(h.keep, month),
+		Host:          func(context.Context) ([]netip.Prefix, error) { return h.host, nil },
+		LeaderAssigns: h.leaderAssigns,
+		Driver:        drivertest.New(h.networks),
 
-			Addressed:         func(context.Context, string) ([]netip.Prefix, error) { return nil, nil },
-			LANInterface:      func(context.Context, ...netip.Prefix) (string, error) { return "", lanlink.ErrNoRoute },
-			Probe:             func(context.Context, string, netip.Addr) (string, bool, error) { return "", false, nil },
-			DeriveDUID:        func() []byte { return nil },
-			PreferRareSubnets: func() bool { return false },
-		}}
+		Addressed:         func(context.Context, string) ([]netip.Prefix, error) { return nil, nil },
+		LANInterface:      func(context.Context, ...netip.Prefix) (string, error) { return "", lanlink.ErrNoRoute },
+		Probe:             func(context.Context, string, netip.Addr) (string, bool, error) { return "", false, nil },
+		DeriveDUID:        func() []byte { return nil },
+		PreferRareSubnets: func() bool { return false },
+	}
 	if h.more != nil {
 		h.more(&c)
 	}
