@@ -53,7 +53,7 @@ func TestConnectionsOnOverlayLeadToClosedPolicy(t *testing.T) {
 	t.Parallel()
 	all := harness.NewMembers(t, 2)
 	all.Join(t)
-	all.Network(t, "blue", "-o", "egress=driver")
+	all.Network(t, "blue")
 	flows := startApp(t, all)
 	checkRecordingOnRequest(t, all, flows)
 }
@@ -91,16 +91,18 @@ func checkRecordingOnRequest(t *testing.T, all harness.Members, flows []appFlow)
 	random := rand.New(rand.NewPCG(seed, 0))
 	used := slices.DeleteFunc(slices.Clone(flows), func(appFlow) bool { return random.IntN(5) > 0 })
 	for _, e := range all {
-		out, err := e.Weft(t, "connections", "blue", "--record", "1h")
-		if err != nil {
-			t.Fatal(err)
+		if out := typeOnHost(t, e, "weft connections blue --record 1h"); !strings.Contains(out, "the fast path is off") {
+			t.Errorf("%s does not name the fast path:\n%s", e.Name, out)
 		}
-		t.Log(out)
 	}
 	wantFlowsPass(t, used)
 	wantListedVerdicts(t, all, used, func(appFlow) bool { return true })
-	out, _ := all[0].Weft(t, "connections")
-	t.Log(out)
+	for _, e := range all {
+		typeOnHost(t, e, "weft connections blue --record 0")
+		e.CheckIdle(t)
+	}
+	wantFlowsPass(t, flows)
+	wantListedVerdicts(t, all, used, func(appFlow) bool { return true })
 	all.End(t)
 }
 
@@ -172,10 +174,7 @@ func wantListedVerdicts(t *testing.T, all harness.Members, flows []appFlow, allo
 
 func listedConnections(t *testing.T, e *harness.Engine) []connections.Connection {
 	t.Helper()
-	out, err := e.Weft(t, "connections", "blue", "--json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := typeOnHost(t, e, "weft connections blue --json")
 	var list []connections.Network
 	if err := json.Unmarshal([]byte(out), &list); err != nil {
 		t.Fatal(err)

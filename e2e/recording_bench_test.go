@@ -22,7 +22,7 @@ func BenchmarkRecordingCost(b *testing.B) {
 		host.addPair(b, "site", weftDrivers, "-p", fmt.Sprintf("%d:%[1]d", costPort))
 		host.addPair(b, "beside", weftDrivers)
 	}
-	if _, err := h.ours.Weft(b, "connections", "site", "--record", "1h"); err != nil {
+	if _, err := h.ours.AsUser(harness.Suite.Weft, "connections", "site", "--record", "1h"); err != nil {
 		b.Fatal(err)
 	}
 	for b.Loop() {
