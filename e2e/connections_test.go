@@ -4,9 +4,11 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -44,9 +46,12 @@ func TestConnectionsOnBridgeLeadToClosedPolicy(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
-	e.WeftNetwork(t, "blue", "--subnet", net1, "--ipv6", "--subnet", net1v6, "-o", "fastpath=true")
-	flows := startApp(t, harness.Members{e})
-	checkRecordingOnRequest(t, harness.Members{e}, flows)
+	e.WeftNetwork(t, "blue", "--subnet", net1, "--ipv6", "--subnet", net1v6)
+	all := harness.Members{e}
+	flows := startApp(t, all)
+	used := recordRandomFlows(t, all, flows)
+	checkSuggestedPolicy(t, all, flows, used)
+	all.End(t)
 }
 
 func TestConnectionsOnOverlayLeadToClosedPolicy(t *testing.T) {
@@ -55,7 +60,9 @@ func TestConnectionsOnOverlayLeadToClosedPolicy(t *testing.T) {
 	all.Join(t)
 	all.Network(t, "blue")
 	flows := startApp(t, all)
-	checkRecordingOnRequest(t, all, flows)
+	used := recordRandomFlows(t, all, flows)
+	checkSuggestedPolicy(t, all, flows, used)
+	all.End(t)
 }
 
 // startApp starts the application on the network blue, and returns all flows between its containers.
@@ -83,27 +90,63 @@ func startApp(t *testing.T, all harness.Members) (flows []appFlow) {
 	return flows
 }
 
-// checkRecordingOnRequest records a random part of the flows.
-func checkRecordingOnRequest(t *testing.T, all harness.Members, flows []appFlow) {
+// recordRandomFlows records a random part of the flows, and returns it. Later flows must not be listed.
+func recordRandomFlows(t *testing.T, all harness.Members, flows []appFlow) (used []appFlow) {
 	t.Helper()
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	random := rand.New(rand.NewPCG(seed, 0))
-	used := slices.DeleteFunc(slices.Clone(flows), func(appFlow) bool { return random.IntN(5) > 0 })
+	for _, i := range random.Perm(len(flows))[:len(flows)/5] {
+		used = append(used, flows[i])
+	}
 	for _, e := range all {
-		if out := typeOnHost(t, e, "weft connections blue --record 1h"); !strings.Contains(out, "the fast path is off") {
-			t.Errorf("%s does not name the fast path:\n%s", e.Name, out)
+		out := typeOnHost(t, e, "weft connections blue --record 1h")
+		if isOverlay := len(all) > 1; strings.Contains(out, "the fast path is off") != isOverlay {
+			t.Errorf("%s is wrong about the fast path:\n%s", e.Name, out)
 		}
 	}
 	wantFlowsPass(t, used)
-	wantListedVerdicts(t, all, used, func(appFlow) bool { return true })
 	for _, e := range all {
 		typeOnHost(t, e, "weft connections blue --record 0")
 		e.CheckIdle(t)
 	}
 	wantFlowsPass(t, flows)
 	wantListedVerdicts(t, all, used, func(appFlow) bool { return true })
-	all.End(t)
+	return used
+}
+
+// checkSuggestedPolicy sets the policy that the lists of all hosts suggest, and tries all flows. Those that were used
+// must pass in both IP families, all others must not, and the lists must say the same.
+func checkSuggestedPolicy(t *testing.T, all harness.Members, flows, used []appFlow) {
+	t.Helper()
+	suggest, dir := "weft policy suggest blue", t.TempDir()
+	for _, e := range all[1:] {
+		list := filepath.Join(dir, e.Name+".json")
+		typeOnHost(t, e, "weft connections --json > "+list)
+		suggest += " " + list
+	}
+	file := filepath.Join(dir, "blue.policy")
+	t.Log(typeOnHost(t, all[0], suggest+" > "+file+" && cat "+file+" && weft policy try blue "+file+" && weft policy set blue "+file))
+	for _, e := range all {
+		waittest.For(t, e.Name+" has the policy", func() error {
+			if out := typeOnHost(t, e, "weft policy show blue"); !strings.Contains(out, "policy=closed") {
+				return errors.New(out)
+			}
+			return nil
+		})
+		e.CheckIdle(t) // The kernel has it too.
+	}
+	wasUsed := func(f appFlow) bool {
+		return slices.ContainsFunc(used, func(u appFlow) bool { return u.rule() == f.rule() })
+	}
+	wantFlowsPass(t, slices.DeleteFunc(slices.Clone(flows), func(f appFlow) bool { return !wasUsed(f) }))
+	others := slices.DeleteFunc(slices.Clone(flows), wasUsed)
+	for flow, answered := range answeredFlows(t, others) {
+		if answered {
+			t.Errorf("the suggested policy passes %s", flow)
+		}
+	}
+	wantListedVerdicts(t, all, flows, wasUsed)
 }
 
 // wantFlowsPass waits until each flow gets a reply.
