@@ -38,11 +38,11 @@ func (p program) mistakenNames(ctx context.Context, n matrix.Network, next polic
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, engineNameTimeout))
 	defer cancel()
-	services := map[string]string{}
+	services := map[string]matrix.Service{}
 	if e, err := p.queryEngine(ctx); err == nil {
 		for _, c := range e.Containers {
 			for _, endpoint := range c.Endpoints {
-				services[endpoint.ID] = c.Service
+				services[endpoint.ID] = matrix.Service{Project: c.Project.Name, Name: c.Service}
 			}
 		}
 	}

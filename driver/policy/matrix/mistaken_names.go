@@ -22,12 +22,15 @@ type Mistaken struct {
 	Cuts bool
 }
 
+// Service is a service of a Compose project.
+type Service struct{ Project, Name string }
+
 // misnamed is a party as a policy sees it, and as the policy's author has meant it.
 type misnamed struct{ actual, meant policy.Party }
 
 // MistakenNames checks a policy that is to replace the network's own. services has the Compose service of local
 // containers, by endpoint ID.
-func (n Network) MistakenNames(next policy.Policy, services map[string]string) (m Mistaken) {
+func (n Network) MistakenNames(next policy.Policy, services map[string]Service) (m Mistaken) {
 	present, _ := policy.Parse(n.Policy) // The plugin has already parsed the policy.
 	n.Policy = next.String()
 	empty, _ := n.Empty()
@@ -68,20 +71,21 @@ func (n Network) MistakenNames(next policy.Policy, services map[string]string) (
 // replicaNumber matches the end of a name that Compose has given to a container.
 var replicaNumber = regexp.MustCompile(`-\d+$`)
 
-// isCalled reports whether a word is a container's name or service, with or without the project's name. Only the name
-// tells the service of a container on another host.
-func (m Member) isCalled(word, service string) bool {
+// isCalled reports whether a word is a container's name or service, with or without the name of its own project. Only
+// the name tells the service of a container on another host.
+func (m Member) isCalled(word string, service Service) bool {
 	spell := func(name string) string {
 		return strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(name))
 	}
 	word = spell(word)
-	if service != "" && (word == spell(service) || strings.HasSuffix(word, "-"+spell(service))) {
+	if word == spell(service.Name) || word == spell(service.Project+"-"+service.Name) {
 		return true
 	}
 	return slices.ContainsFunc(m.Names, func(name string) bool {
 		name = spell(name)
 		stem := replicaNumber.ReplaceAllString(name, "")
-		return word == name || stem != name && (word == stem || strings.HasSuffix(stem, "-"+word))
+		mayBeService := service.Name == "" && stem != name && strings.HasSuffix(stem, "-"+word)
+		return word == name || word == stem || mayBeService
 	})
 }
 

@@ -16,8 +16,9 @@ func TestNamesInPlaceOfGroupsAreFound(t *testing.T) {
 		{Endpoint: "e3", Names: []string{"shop-db-1"}, Groups: []string{"shop_db"}},
 		{Endpoint: "e4", Names: []string{"cam"}, Groups: []string{"_cam"}},
 		{Endpoint: "e5", Names: []string{"web"}, Groups: []string{"web"}},
+		{Endpoint: "e6", Names: []string{"shop-pg-admin-1"}},
 	}
-	services := map[string]string{"e1": "Worker", "e2": "cache", "e3": "db"}
+	services := map[string]Service{"e1": {"shop", "Worker"}, "e2": {"shop", "cache"}, "e3": {"shop", "db"}, "e6": {"shop", "pg-admin"}}
 	const byServices = "policy=closed; allow worker -> cache tcp 6379"
 	for _, c := range []struct {
 		name, present, next string
@@ -33,6 +34,8 @@ func TestNamesInPlaceOfGroupsAreFound(t *testing.T) {
 		{"another rule allows it", "policy=open", byServices + "; allow * -> *", Mistaken{Words: []string{"cache", "worker"}, Ungrouped: true}},
 		{"deny", "policy=open", "deny worker -> any", Mistaken{Words: []string{"worker"}, Ungrouped: true}},
 		{"group of a later container", "policy=open", "policy=closed; allow web -> api", Mistaken{}},
+		{"another project that does not run", "policy=open", "policy=closed; allow web -> blog_db", Mistaken{}},
+		{"the end of a service's name", "policy=open", "policy=closed; allow admin -> web", Mistaken{}},
 		{"lost group", "policy=open", "policy=closed; allow web -> cam", Mistaken{}},
 	} {
 		next, err := policy.Parse(c.next)
