@@ -18,8 +18,8 @@ import (
 )
 
 // otherListsHelp describes the argument LIST of `weft policy suggest` and `weft policy try`.
-const otherListsHelp = `Each host records only the connections of its own containers. A LIST is a file with another host's output of
-weft connections --json; - is the standard input.`
+const otherListsHelp = `Each host records only the connections of its own containers. A LIST is a file with the output of
+weft connections --json, from another host or from an earlier recording; - is the standard input.`
 
 // policySuggest implements `weft policy suggest`.
 func (p program) policySuggest(find func() (string, error)) *cobra.Command {
@@ -79,7 +79,7 @@ func (p program) recordedTraffic(ctx context.Context, find func() (string, error
 	if err != nil {
 		return n, t, err
 	}
-	if local.Since.IsZero() {
+	if local.Since.IsZero() && len(files) == 0 {
 		return n, t, fmt.Errorf("network %s: has recorded no connections; run `%sweft connections %[1]s --record 1h`, use the app, and repeat this command",
 			n.Title(), p.sudo())
 	}

@@ -103,3 +103,13 @@ func TestSuggestAndTryTakeTheListsOfOtherHosts(t *testing.T) {
 	x.wantOutput(2, file+": not a list of connections", "policy", "try", shop, file, file)
 	x.wantOutput(2, "/dev/zero: larger than 64 MiB", "policy", "suggest", shop, "/dev/zero")
 }
+
+func TestSavedListStandsInForALostRecording(t *testing.T) {
+	t.Parallel()
+	x, shop := recordShop(t)
+	x.Network("blog", 7, "")
+	blog := servetest.HexID("blog")
+	saved := x.wantOutput(0, "", "connections", shop, "--json")
+	list := writeTempFile(t, strings.ReplaceAll(saved, shop, blog))
+	x.wantOutput(0, "\nallow web -> db tcp 5432\n", "policy", "suggest", blog, list)
+}

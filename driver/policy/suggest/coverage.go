@@ -58,15 +58,17 @@ func (t Traffic) Gaps() (warnings []string) {
 	return warnings
 }
 
-// hasListOf reports whether the host of a member has given its list.
+func (t Traffic) hostOf(m matrix.Member) string { return cmp.Or(m.Host, t.lists[0].Host) }
+
+// hasListOf reports whether one of the lists was recorded on the host of a member.
 func (t Traffic) hasListOf(m matrix.Member) bool {
-	return m.Host == "" || slices.ContainsFunc(t.lists, func(n connections.Network) bool { return n.Host == m.Host })
+	return slices.ContainsFunc(t.lists, func(n connections.Network) bool { return n.Host == t.hostOf(m) && !n.Since.IsZero() })
 }
 
 func (t Traffic) hostsWithoutList() (hosts []string) {
 	for _, m := range t.network.Members {
 		if !m.IsHost && !t.hasListOf(m) {
-			hosts = append(hosts, terminal.Word(m.Host))
+			hosts = append(hosts, terminal.Word(t.hostOf(m)))
 		}
 	}
 	return hosts
@@ -85,7 +87,7 @@ func (t Traffic) silentContainers() (titles []string) {
 		if m.IsHost || len(m.Addrs) == 0 || !t.hasListOf(m) {
 			continue
 		}
-		e := connections.End{Kind: connections.Container, Address: m.Addrs[0], Host: cmp.Or(m.Host, t.lists[0].Host)}
+		e := connections.End{Kind: connections.Container, Address: m.Addrs[0], Host: t.hostOf(m)}
 		if len(m.Names) > 0 {
 			e.Name = m.Names[0]
 		}

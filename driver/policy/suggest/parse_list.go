@@ -26,6 +26,9 @@ func ParseList(data []byte, local connections.Network) (connections.Network, err
 	if err := json.Unmarshal(text, &lists); err != nil {
 		return connections.Network{}, fmt.Errorf("not a list of connections (%s); %s", oneLine(describeJSONError(err)), advice)
 	}
+	if slices.ContainsFunc(lists, func(n connections.Network) bool { return n.Host == "" }) { // as in the output of docker network inspect
+		return connections.Network{}, fmt.Errorf("not a list of connections (it names no host); %s", advice)
+	}
 	lists = slices.DeleteFunc(lists, func(other connections.Network) bool { return !isSameNetwork(other, local) })
 	if len(lists) != 1 {
 		return connections.Network{}, fmt.Errorf("has %d lists of network %s; %s", len(lists), local.Title(), advice)

@@ -24,9 +24,9 @@ func marshal(tb testing.TB, lists ...connections.Network) string {
 func TestListOfTheSameNetworkIsFound(t *testing.T) {
 	routed := connections.Context{RoutedSubnets: []netip.Prefix{netip.MustParsePrefix("10.6.0.0/24")}}
 	file := marshal(t,
-		connections.Network{ID: "overlay", Name: "edge_default", VNI: 7, Since: since},
-		connections.Network{ID: "routed", Name: "site", Since: since, Context: routed},
-		connections.Network{ID: "bridge", Name: "shop", Since: since})
+		connections.Network{ID: "overlay", Name: "edge_default", Host: "h2", VNI: 7, Since: since},
+		connections.Network{ID: "routed", Name: "site", Host: "h2", Since: since, Context: routed},
+		connections.Network{ID: "bridge", Name: "shop", Host: "h2", Since: since})
 	for want, local := range map[string]connections.Network{
 		"overlay": {ID: "a", Name: "shop", VNI: 7},
 		"routed":  {ID: "b", Name: "other", Context: routed},
@@ -38,6 +38,17 @@ func TestListOfTheSameNetworkIsFound(t *testing.T) {
 	}
 }
 
+// Windows PowerShell saves the output of ssh as UTF-16.
+func TestListInUTF16IsRead(t *testing.T) {
+	data := []byte{0xff, 0xfe}
+	for _, c := range []byte(marshal(t, listOf("h2", tcp(web, db, 80))) + "\r\n") {
+		data = append(data, c, 0)
+	}
+	if list, err := ParseList(data, listOf("h1")); len(list.Connections) != 1 || err != nil {
+		t.Errorf("got %v, %v", list, err)
+	}
+}
+
 func TestWrongListIsRefusedWithAdvice(t *testing.T) {
 	valid := marshal(t, listOf("h2", tcp(web, db, 80)))
 	for _, c := range []struct{ text, want string }{
@@ -46,6 +57,9 @@ func TestWrongListIsRefusedWithAdvice(t *testing.T) {
 		{`{"id":"x"}`, "unexpected JSON object"},
 		{valid + valid, "one host in each file"},
 		{"[]", "has 0 lists of network shop"},
+		{"null", "has 0 lists of network shop"},
+		{`[{"Name":"shop","Id":"0f3a","Driver":"weft:latest"}]`, "not a list of connections"},
+		{marshal(t, connections.Network{Name: "blog", Host: "h2", Since: since}), "has 0 lists of network shop"},
 		{marshal(t, listOf("h2"), listOf("h3")), "has 2 lists"},
 		{marshal(t, connections.Network{Name: "shop", Host: "h2"}), "host h2 has not recorded on network shop"},
 		{strings.Replace(valid, `"container"`, `"pod"`, 1), "connection 1 lacks"},
