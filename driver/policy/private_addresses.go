@@ -28,6 +28,11 @@ func Private(a netip.Addr) bool {
 	return slices.ContainsFunc(privateNets, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
+// MixesPrivateAndPublic reports whether a subnet has addresses of both kinds, as 0.0.0.0/0 does.
+func MixesPrivateAndPublic(subnet netip.Prefix) bool {
+	return slices.ContainsFunc(privateNets, func(p netip.Prefix) bool { return subnet.Bits() < p.Bits() && subnet.Contains(p.Addr()) })
+}
+
 // nat64 is the well-known prefix through which IPv6-only hosts reach IPv4 addresses (RFC 6052).
 var nat64 = netip.MustParsePrefix("64:ff9b::/96")
 

@@ -15,7 +15,7 @@ type naming struct {
 	Traffic
 	// spread counts the different combinations of groups in which each group occurs.
 	spread map[string]int
-	// subnets has those that the present policy allows. A suggestion does not widen them to lan or internet.
+	// subnets has those that the present policy allows within lan or within internet. A suggestion does not widen them.
 	subnets []netip.Prefix
 }
 
@@ -28,7 +28,8 @@ func newNaming(t Traffic) naming {
 		combinations[strings.Join(c.From.Groups, ",")] = c.From.Groups
 		combinations[strings.Join(c.To.Groups, ",")] = c.To.Groups
 	}
-	n := naming{Traffic: t, spread: map[string]int{}, subnets: policy.Policy{Allow: t.present.Allow}.Subnets()}
+	subnets := slices.DeleteFunc(policy.Policy{Allow: t.present.Allow}.Subnets(), policy.MixesPrivateAndPublic)
+	n := naming{Traffic: t, spread: map[string]int{}, subnets: subnets}
 	for _, groups := range combinations {
 		for _, group := range groups {
 			n.spread[group]++

@@ -156,7 +156,7 @@ func TestSuggestionHasNarrowRulesAndExplainsTheRest(t *testing.T) {
 			name:    "a protocol without a name",
 			lists:   []connections.Network{listOf("h1", worked(web, db, 47, 0), worked(web, db, datapath.UDP, 500))},
 			want:    closed + "allow web -> db; deny web -> db udp 1-499,501-65535 tcp sctp icmp",
-			comment: "allow web -> db has no ports",
+			comment: "# warning: allow web -> db has no ports",
 		},
 		{
 			name:    "refused",
@@ -190,6 +190,43 @@ func TestSuggestionHasNarrowRulesAndExplainsTheRest(t *testing.T) {
 			comment: "once worked: web -> db tcp 22\n",
 		},
 		{
+			name:    "a subnet with private and public addresses",
+			network: matrix.Network{Policy: "policy=closed; egress_policy=any; allow 0.0.0.0/0 -> web tcp 443; allow lan -> db"},
+			lists:   []connections.Network{listOf("h1", tcp(site, web, 443), tcp(laptop, db, 5432), tcp(web, site, 443))},
+			want:    closed + "allow internet -> web tcp 443; allow lan -> db tcp 5432; allow web -> internet tcp 443",
+		},
+		{
+			name:    "a path that was closed after its connection",
+			network: matrix.Network{Policy: "policy=closed; allow web -> db"},
+			lists:   []connections.Network{listOf("h1", tcp(web, db, 5432), tcp(laptop, db, 5432))},
+			want:    closed + "allow lan -> db tcp 5432; allow web -> db tcp 5432",
+			comment: "# warning: the rules allow connections that once worked, and that the present policy refuses: 192.168.1.7 -> db tcp 5432\n",
+		},
+		{
+			name:    "egress_allow on another host only",
+			lists:   []connections.Network{listOf("h1", tcp(web, db, 80)), with(listOf("h2"), connections.Context{EgressAllow: true})},
+			want:    open + "allow web -> db tcp 80",
+			comment: "# warning: everything may leave on h1,",
+		},
+		{
+			name:    "a saved list of a host that no longer records",
+			network: matrix.Network{Members: []matrix.Member{member(web), member(db)}},
+			lists:   []connections.Network{{Host: "h1"}, listOf("h1", tcp(web, db, 80), tcp(web, site, 443))},
+			want:    closed + "allow web -> db tcp 80; allow web -> internet tcp 443",
+		},
+		{
+			name:    "no list of this host",
+			network: matrix.Network{Members: []matrix.Member{member(plain)}},
+			lists:   []connections.Network{{Host: "h1"}, listOf("h2", tcp(web, db, 80))},
+			want:    closed + "allow web -> db tcp 80",
+			comment: "# warning: the connections on h1 are missing",
+		},
+		{
+			name:  "the same list twice",
+			lists: []connections.Network{listOf("h1"), listOf("h2", tcp(web, site, 443)), listOf("h2", tcp(web, site, 443))},
+			want:  closed + "allow web -> internet tcp 443",
+		},
+		{
 			name: "other hosts of a routed network",
 			lists: []connections.Network{with(listOf("h1", tcp(web, end(connections.Outside, "10.6.0.99"), 80)),
 				connections.Context{RoutedSubnets: []netip.Prefix{netip.MustParsePrefix("10.6.0.0/24")}})},
@@ -206,7 +243,7 @@ func TestSuggestionHasNarrowRulesAndExplainsTheRest(t *testing.T) {
 			network: matrix.Network{EngineEgress: true},
 			lists:   []connections.Network{listOf("h1", tcp(web, db, 80), tcp(thisHost, db, 81))},
 			want:    open + "allow lan,internet -> *; allow web -> db tcp 80",
-			comment: "change to egress=driver",
+			comment: "# warning: with egress=engine, published ports",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

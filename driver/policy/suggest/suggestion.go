@@ -68,7 +68,8 @@ func (t Traffic) Suggest() (Suggestion, error) {
 	}
 
 	refused := t.refusedBy(p, t.seen)
-	return Suggestion{Policy: p, Warnings: n.warnings(needRules, refused), Notes: t.notes(p, rules), LeftOut: n.leftOut(refused)}, nil
+	warnings := slices.Concat(n.warnings(needRules, refused), t.leftOpen(rules))
+	return Suggestion{Policy: p, Warnings: warnings, Notes: t.notes(p), LeftOut: n.leftOut(refused)}, nil
 }
 
 func (c seen) isGatewayDNS() bool { return c.To.Kind == connections.Gateway && c.Port == 53 }
