@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/connections"
 	"github.com/weftnet/weft/driver/policy/matrix"
@@ -120,24 +121,34 @@ func (d *Driver) readConnections(ctx context.Context) error {
 		}
 	}
 	networks = d.recordedNetworks() // A container may have started during the read.
-	others := map[netip.Addr]connections.Local{}
-	for _, n := range networks {
-		for _, c := range n.local {
-			for _, a := range c.Addrs {
-				others[a.Addr()] = c
-			}
-		}
-	}
+	others, bridges := containersOf(networks)
 	changes := r.counters.Changes(entries, now)
 	r.takeProxied(changes)
 	for _, n := range networks {
 		if n.rec.Records() {
 			directory := connections.NewDirectory(n.rec, n.local, d.remoteMembers(n.rec))
-			resolver := connections.Resolver{Now: directory, Bridge: n.bridge, HostAddrs: hostAddrs, Others: others}
+			resolver := connections.Resolver{Now: directory, Bridge: n.bridge, HostAddrs: hostAddrs, Others: others, Bridges: bridges}
 			r.add(n.rec.ID, resolver, connections.NewJudge(n.rec.Options.Policy, d.verdictContext(n.rec, n.onLink)), changes, now)
 		}
 	}
 	return nil
+}
+
+// containersOf returns the containers that other networks can reach, by address, and the bridge of each container's port.
+func containersOf(networks []recordedNetwork) (byAddr map[netip.Addr]connections.Local, bridges map[string]string) {
+	byAddr, bridges = map[netip.Addr]connections.Local{}, map[string]string{}
+	for _, n := range networks {
+		if mode.Switched(n.rec) { // The host does not route to it, so others may have its addresses.
+			continue
+		}
+		for _, c := range n.local {
+			bridges[record.HostEnd(c.ID)] = n.bridge
+			for _, a := range c.Addrs {
+				byAddr[a.Addr()] = c
+			}
+		}
+	}
+	return byAddr, bridges
 }
 
 // recordedNetworks returns all networks with their containers, or only the networks if none records.
@@ -155,7 +166,7 @@ func (d *Driver) recordedNetworks() (list []recordedNetwork) {
 		}
 		for _, e := range n.endpoints {
 			if anyRecords && e.holdsLocked() {
-				x.local = append(x.local, connections.Local{Endpoint: e.rec, Name: e.nameLocked()})
+				x.local = append(x.local, connections.Local{Endpoint: e.rec, Name: e.nameLocked(), OtherAddrs: e.siblingAddrs})
 			}
 		}
 		list = append(list, x)

@@ -132,3 +132,14 @@ func TestClientThatTheProxyRefusesIsListed(t *testing.T) {
 		t.Errorf("got %+v", list)
 	}
 }
+
+func TestOutsideClientIsNotTakenForContainerOfOverlappingNetwork(t *testing.T) {
+	r := newRigWithTwoContainers(t, `{"policy":"closed"}`)
+	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", `{"egress":"engine","com.docker.network.bridge.inhibit_ipv4":"true"}`))
+	r.must("CreateEndpoint", createEndpoint(net2, ep3, "10.2.0.2/24", ""))
+	attempt := datapath.Attempt{From: netip.MustParseAddr("10.2.0.2"), To: netip.MustParseAddr("10.1.0.3"), Proto: datapath.TCP, Port: 80}
+	r.kernel.attempts = map[datapath.Attempt]datapath.AttemptCount{attempt: {Packets: 1, Expires: time.Minute}}
+	if list := r.connectionsOfNet1().Connections; len(list) != 1 || list[0].From.Endpoint != "" {
+		t.Errorf("got %+v", list)
+	}
+}

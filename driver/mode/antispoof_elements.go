@@ -61,6 +61,13 @@ func HasFurtherAddress(e record.Endpoint, a netip.Addr) bool {
 	return slices.ContainsFunc(e.Sender.Addrs, func(p netip.Prefix) bool { return p.IsSingleIP() && p.Addr() == a })
 }
 
+// MayUseAddress reports whether anti-spoofing lets an endpoint send from an address.
+func MayUseAddress(e record.Endpoint, a netip.Addr) bool {
+	isAssigned := slices.ContainsFunc(e.Addrs, func(p netip.Prefix) bool { return p.Addr() == a })
+	isAllowed := slices.ContainsFunc(allowedSources(e), func(p netip.Prefix) bool { return p.Contains(a) })
+	return isAssigned || isAllowed || HasFurtherAddress(e, a)
+}
+
 func source(port string, a netip.Addr) datapath.Element {
 	return datapath.Element{Set: datapath.SetSources, Link: port, Net: hostPrefix(a)}
 }

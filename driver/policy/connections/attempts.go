@@ -22,6 +22,13 @@ func CheckDuration(d time.Duration) error {
 // many of these the policy refuses.
 func (l *List) AddAttempts(changes map[datapath.Attempt]uint64, r Resolver, judge Judge, now time.Time) (refused uint64) {
 	found := map[entryKey]Connection{}
+	note := func(c Connection) {
+		key := entryKey{from: c.From.key(), to: c.To.key(), protocol: c.Protocol, port: c.Port}
+		// With br_netfilter, both tables record a frame, so their counts must not be added.
+		c.Count = max(c.Count, found[key].Count)
+		c.Established = c.Established || found[key].Established
+		found[key] = c
+	}
 	for attempt, packets := range changes {
 		if attempt.Kind != datapath.AttemptStarted && attempt.Kind != datapath.AttemptOpen {
 			continue
@@ -30,11 +37,14 @@ func (l *List) AddAttempts(changes map[datapath.Attempt]uint64, r Resolver, judg
 		if !ok {
 			continue
 		}
-		key := entryKey{from: c.From.key(), to: c.To.key(), protocol: c.Protocol, port: c.Port}
-		// With br_netfilter, both tables record a frame, so their counts must not be added.
-		c.Count = max(found[key].Count, packets)
-		c.Established = found[key].Established || attempt.Kind == datapath.AttemptOpen && attempt.Proto == datapath.TCP
-		found[key] = c
+		c.Count = packets
+		c.Established = attempt.Kind == datapath.AttemptOpen && attempt.Proto == datapath.TCP
+		note(c)
+		// A connection that may leave the network also meets the rules between containers, if it leads back to one.
+		if server, ok := r.sharedServer(attempt); ok && c.From.isLocal() && judge.Decide(c).Allowed {
+			c.To = server
+			note(c)
+		}
 	}
 	for _, c := range found {
 		verdict := judge.Decide(c)

@@ -1,6 +1,7 @@
 package connections
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 
@@ -16,7 +17,21 @@ import (
 // Local is a container of this host. Its name may be unknown.
 type Local struct {
 	record.Endpoint
-	Name string
+	Name       string
+	OtherAddrs []netip.Addr // OtherAddrs has the container's addresses on its other networks.
+}
+
+// at returns the container as an End with one of its addresses.
+func (c *Local) at(a netip.Addr) End {
+	return End{Kind: Container, Address: a, Name: c.Name, Endpoint: c.ID, Groups: c.Groups}
+}
+
+// publishes reports whether a published port leads to the destination of an attempt.
+func (c *Local) publishes(a datapath.Attempt) bool {
+	return slices.ContainsFunc(c.Ports, func(p record.PublishedPort) bool {
+		first := p.Container.Port()
+		return p.Proto == a.Proto && p.Container.Addr() == a.To && first <= a.Port && a.Port-first <= p.More
+	})
 }
 
 // Directory says who has the addresses of a network at one moment. Addresses are reused, so an attempt must be resolved
@@ -25,12 +40,14 @@ type Directory struct {
 	network record.Network
 	local   []Local
 	byAddr  map[netip.Addr]End
-	byPort  map[string]End
+	// byPort has the containers of this host by their bridge ports, and byOtherAddr by their OtherAddrs.
+	byPort      map[string]*Local
+	byOtherAddr map[netip.Addr]*Local
 }
 
 // NewDirectory returns the Directory of a network with the containers of this host and of the others.
 func NewDirectory(n record.Network, local []Local, remote []matrix.Member) Directory {
-	d := Directory{network: n, local: local, byAddr: map[netip.Addr]End{}, byPort: map[string]End{}}
+	d := Directory{network: n, local: local, byAddr: map[netip.Addr]End{}, byPort: map[string]*Local{}, byOtherAddr: map[netip.Addr]*Local{}}
 	for _, m := range remote {
 		end := End{Kind: Container, Groups: m.Groups, Host: m.Host}
 		if m.IsHost {
@@ -44,12 +61,13 @@ func NewDirectory(n record.Network, local []Local, remote []matrix.Member) Direc
 		}
 	}
 	for _, c := range local {
-		end := End{Kind: Container, Name: c.Name, Endpoint: c.ID, Groups: c.Groups}
-		for _, a := range slices.Backward(c.Addrs) { // The port stands for the first address.
-			end = end.at(a.Addr())
-			d.byAddr[a.Addr()] = end
+		d.byPort[record.HostEnd(c.ID)] = &c
+		for _, a := range c.Addrs {
+			d.byAddr[a.Addr()] = c.at(a.Addr())
 		}
-		d.byPort[record.HostEnd(c.ID)] = end
+		for _, a := range c.OtherAddrs {
+			d.byOtherAddr[a] = &c
+		}
 	}
 	return d
 }
@@ -66,13 +84,17 @@ type Resolver struct {
 	// Bridge is the network's bridge, and HostAddrs has the host's addresses by interface.
 	Bridge    string
 	HostAddrs map[string][]netip.Prefix
-	// Others has the containers of the host's other networks.
-	Others map[netip.Addr]Local
+	// Others has the containers of the host's other networks by address, and Bridges their bridges by bridge port.
+	Others  map[netip.Addr]Local
+	Bridges map[string]string
 }
 
 // Connection returns an attempt as a connection of the network, without a count or a verdict. It returns false if the
 // attempt belongs to another network, or is not listed.
 func (r Resolver) Connection(a datapath.Attempt) (Connection, bool) {
+	if !r.mayConcern(a) {
+		return Connection{}, false
+	}
 	c := Connection{From: r.end(a.From), To: r.end(a.To), Protocol: Protocol(a.Proto), Port: a.Port}
 	if a.Proto == policy.ICMPv6 {
 		c.Protocol = Protocol(policy.ICMP)
@@ -84,33 +106,70 @@ func (r Resolver) Connection(a datapath.Attempt) (Connection, bool) {
 		return c, false
 	}
 	if a.Link == "" {
-		return c, !mode.Switched(r.Now.network) && (c.From.isLocal() || c.To.isLocal())
+		return c, true
 	}
-	owner, ok := r.ownerOf(a.Link)
+	owner := r.ownerOf(a.Link)
+	if owner == nil { // The client is in another network on the same bridge, and a frame is recorded only for its sender.
+		return c, c.To.isLocal()
+	}
+	return r.ofFrame(c, owner)
+}
+
+// mayConcern is false for most attempts of other networks. It is cheap, because each network gets all attempts.
+func (r Resolver) mayConcern(a datapath.Attempt) bool {
+	if a.Link != "" {
+		return r.ownerOf(a.Link) != nil || r.Bridges[a.Link] == r.Bridge
+	}
+	from, _ := r.member(a.From)
+	to, _ := r.member(a.To)
+	return !mode.Switched(r.Now.network) && (from.isLocal() || to.isLocal())
+}
+
+// ofFrame makes the owner of the bridge port that has recorded a connection its client or its server. It returns false if
+// the owner is neither: a bridge sends a frame for an unknown MAC address to all its ports.
+func (r Resolver) ofFrame(c Connection, owner *Local) (Connection, bool) {
+	from, to := c.From.Address, c.To.Address
 	switch {
-	case !ok:
-		return c, false
-	case c.To.Endpoint != owner.Endpoint:
-		c.From = owner.at(a.From)
-	case c.From.isLocal() && c.From.Endpoint != owner.Endpoint: // A local container's frame would have its own port.
-		c.From = End{Kind: Outside, Address: a.From}
+	case c.To.Endpoint == owner.ID: // The owner is the server.
+	case mode.MayUseAddress(owner.Endpoint, from):
+		c.From = owner.at(from)
+		return c, true
+	case mode.MayUseAddress(owner.Endpoint, to):
+		c.To = owner.at(to)
+	default: // Without anti-spoofing, the owner may have sent from any address.
+		c.From = owner.at(from)
+		return c, !mode.Checked(r.Now.network, owner.Endpoint)
+	}
+	if c.From.isLocal() && c.From.Endpoint != owner.ID { // A local container's frame would have its own port.
+		c.From = End{Kind: Outside, Address: from}
 	}
 	return c, true
+}
+
+// sharedServer returns the container of the network that an attempt reaches at a port that it publishes on another one.
+func (r Resolver) sharedServer(a datapath.Attempt) (End, bool) {
+	server, there := r.Now.byOtherAddr[a.To], r.Others[a.To]
+	if server == nil || a.Link != "" || !there.publishes(a) {
+		return End{}, false
+	}
+	return server.at(a.To), true
 }
 
 // Limited returns the client or the server that has exceeded its rate, if it concerns the network. A client of routed
 // packets that is no container may have sent to any network.
 func (r Resolver) Limited(a datapath.Attempt) (End, bool) {
-	owner, hasPort := r.ownerOf(a.Link)
+	owner := r.ownerOf(a.Link)
 	switch {
+	case a.Link != "" && owner == nil:
+		return End{}, false
 	case a.Link != "" && a.Kind == datapath.AttemptClientLimited:
-		return r.end(a.From), hasPort
+		return r.end(a.From), true
 	case a.Link != "":
-		return owner, hasPort
+		return owner.at(cmp.Or(owner.Addr(record.IPv4), owner.Addr(record.IPv6))), true
 	case mode.Switched(r.Now.network):
 		return End{}, false
 	case a.Kind == datapath.AttemptServerLimited:
-		server := r.end(a.To)
+		server, _ := r.member(a.To)
 		return server, server.isLocal()
 	}
 	return r.end(a.From), true
@@ -118,20 +177,24 @@ func (r Resolver) Limited(a datapath.Attempt) (End, bool) {
 
 func (e End) isLocal() bool { return e.Kind == Container && e.Endpoint != "" }
 
-func (r Resolver) ownerOf(port string) (End, bool) {
-	if end, ok := r.Now.byPort[port]; ok {
+// ownerOf returns the container at a bridge port, or nil if that is not in the network.
+func (r Resolver) ownerOf(port string) *Local {
+	return cmp.Or(r.Now.byPort[port], r.Before.byPort[port])
+}
+
+// member returns who has been assigned an address of the network, on any host.
+func (r Resolver) member(a netip.Addr) (End, bool) {
+	if end, ok := r.Now.byAddr[a]; ok {
 		return end, true
 	}
-	end, ok := r.Before.byPort[port]
+	end, ok := r.Before.byAddr[a]
 	return end, ok
 }
 
 // end returns who has an address.
 func (r Resolver) end(a netip.Addr) End {
-	for _, d := range []Directory{r.Now, r.Before} {
-		if end, ok := d.byAddr[a]; ok {
-			return end
-		}
+	if end, ok := r.member(a); ok {
+		return end
 	}
 	if a.IsLoopback() {
 		return End{Kind: Host, Address: a}
@@ -147,9 +210,11 @@ func (r Resolver) end(a netip.Addr) End {
 			return End{Kind: Host, Address: a}
 		}
 	}
-	for _, c := range slices.Concat(r.Now.local, r.Before.local) {
-		if mode.HasFurtherAddress(c.Endpoint, a) {
-			return End{Kind: Container, Address: a, Name: c.Name, Endpoint: c.ID, Groups: c.Groups}
+	for _, containers := range [][]Local{r.Now.local, r.Before.local} {
+		for i := range containers {
+			if c := &containers[i]; mode.HasFurtherAddress(c.Endpoint, a) {
+				return c.at(a)
+			}
 		}
 	}
 	// On a LAN and on a routed network, policies take the subnet's other addresses for outside ones.

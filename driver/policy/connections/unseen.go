@@ -14,6 +14,9 @@ func Unseen(n record.Network) []string {
 	if n.Options.Egress == record.EgressEngine && !n.Internal {
 		list = append(list, "published ports and traffic to the outside, because the network has egress=engine")
 	}
+	if n.Options.Bridge != "" && n.Has(record.IPv6) {
+		list = append(list, "traffic between this host and the IPv6 addresses that containers derive from the router")
+	}
 	if len(n.Options.EgressAllow) > 0 {
 		list = append(list, "connections to the names of egress_allow, and those that it refuses: see `weft status refused`")
 	}
