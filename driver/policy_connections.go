@@ -301,7 +301,7 @@ func (d *Driver) Connections(ctx context.Context) ([]connections.Network, error)
 			shown.Until, shown.FastPathOff = clock.Date(n.until, now), d.hasFastPathUnlessWatched(n.rec)
 		}
 		if d.recordings.fill(&shown, now) {
-			shown.Unseen = connections.Unseen(n.rec)
+			shown.Unseen = append(connections.Unseen(n.rec), shown.Unseen...)
 		}
 		list = append(list, shown)
 	}

@@ -14,6 +14,9 @@ import (
 const (
 	// maxPerShare limits the entries of one share, and maxEntries those of a network. An entry takes about 500 bytes.
 	maxPerShare, maxEntries = 256, 8192
+	// A full list drops trimmedEntries at once, because it sorts all entries for that. No share loses entries for its
+	// size if it has at most fairShare.
+	trimmedEntries, fairShare = 512, 32
 	// maxLimited limits the clients, and the servers, of which a list says that it is incomplete.
 	maxLimited = 64
 )
@@ -25,6 +28,7 @@ const (
 type List struct {
 	shares                         map[share]map[entryKey]*Connection
 	size                           int
+	hasDroppedOldest               bool
 	limitedClients, limitedServers map[endKey]End
 }
 
@@ -55,6 +59,10 @@ type entryKey struct {
 	allowed  bool
 }
 
+func (c Connection) key() entryKey {
+	return entryKey{c.From.key(), c.To.key(), c.Protocol, c.Port, c.Allowed}
+}
+
 type share struct {
 	owner    endKey
 	zone     string // the zone of the other ends
@@ -70,7 +78,7 @@ func shareOf(c Connection) share {
 
 // Add adds a connection with its count and verdict, as of now.
 func (l *List) Add(c Connection, now time.Time) {
-	s, key := shareOf(c), entryKey{c.From.key(), c.To.key(), c.Protocol, c.Port, c.Allowed}
+	s, key := shareOf(c), c.key()
 	c.First, c.Last = now, now
 	if old := l.shares[s][key]; old != nil {
 		c.First, c.Count, c.Established = old.First, old.Count+c.Count, old.Established || c.Established
@@ -79,9 +87,11 @@ func (l *List) Add(c Connection, now time.Time) {
 	}
 	switch {
 	case len(l.shares[s]) >= maxPerShare:
-		l.evict(s)
+		least := l.leastUseful(s)
+		l.noteLimited(s, l.shares[s][least])
+		l.remove(s, least)
 	case l.size >= maxEntries:
-		l.evict(l.largestShare())
+		l.trim()
 	}
 	if l.shares == nil {
 		l.shares = map[share]map[entryKey]*Connection{}
@@ -93,34 +103,57 @@ func (l *List) Add(c Connection, now time.Time) {
 	l.size++
 }
 
-// largestShare returns the share with the most entries, and among those the one with the oldest entry.
-func (l *List) largestShare() share {
-	return slices.MaxFunc(slices.Collect(maps.Keys(l.shares)), func(a, b share) int {
-		if bySize := cmp.Compare(len(l.shares[a]), len(l.shares[b])); bySize != 0 {
-			return bySize
-		}
-		return l.shares[b][l.leastUseful(b)].Last.Compare(l.shares[a][l.leastUseful(a)].Last)
-	})
-}
-
-// leastUseful returns the oldest entry of a share. Established connections go last, because a scan has few of them.
-func (l *List) leastUseful(s share) (key entryKey) {
-	var least *Connection
-	for k, c := range l.shares[s] {
-		if least == nil || least.Established && !c.Established || least.Established == c.Established && c.Last.Before(least.Last) {
-			key, least = k, c
+// trim makes room in a full list. It cuts the largest shares back first, and then drops the oldest entries, such as those
+// of containers that are long gone.
+func (l *List) trim() {
+	type candidate struct {
+		*Connection
+		share   share
+		surplus int // surplus is the entry's rank in its share, beyond fairShare.
+	}
+	candidates := make([]candidate, 0, l.size)
+	for s, entries := range l.shares {
+		for rank, c := range slices.SortedFunc(maps.Values(entries), mostUsefulFirst) {
+			candidates = append(candidates, candidate{c, s, max(0, rank+1-fairShare)})
 		}
 	}
-	return key
+	slices.SortFunc(candidates, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.surplus, a.surplus), a.Last.Compare(b.Last)) })
+	for _, c := range candidates[:trimmedEntries] {
+		if c.surplus > 0 {
+			l.noteLimited(c.share, c.Connection)
+		} else {
+			l.hasDroppedOldest = true
+		}
+		l.remove(c.share, c.key())
+	}
 }
 
-func (l *List) evict(s share) {
-	key := l.leastUseful(s)
-	if c := l.shares[s][key]; s.asServer {
+// mostUsefulFirst orders the entries of a share by age. Established connections come first, because a scan has few.
+func mostUsefulFirst(a, b *Connection) int {
+	switch {
+	case a.Established == b.Established:
+		return b.Last.Compare(a.Last)
+	case a.Established:
+		return -1
+	default:
+		return 1
+	}
+}
+
+func (l *List) leastUseful(s share) entryKey {
+	return slices.MaxFunc(slices.Collect(maps.Values(l.shares[s])), mostUsefulFirst).key()
+}
+
+// noteLimited notes that a share loses one of its entries.
+func (l *List) noteLimited(s share, c *Connection) {
+	if s.asServer {
 		l.NoteLimitedServer(c.To)
 	} else {
 		l.NoteLimitedClient(c.From)
 	}
+}
+
+func (l *List) remove(s share, key entryKey) {
 	delete(l.shares[s], key)
 	l.size--
 	if len(l.shares[s]) == 0 {
@@ -181,6 +214,9 @@ func (l *List) Fill(n *Network, now time.Time) {
 		return cmp.Or(compareEnds(a.From, b.From), compareEnds(a.To, b.To), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port),
 			a.Last.Compare(b.Last))
 	})
+	if l.hasDroppedOldest {
+		n.Unseen = append(n.Unseen, "the oldest connections, because the list was full")
+	}
 	n.LimitedClients = slices.SortedFunc(maps.Values(l.limitedClients), compareEnds)
 	n.LimitedServers = slices.SortedFunc(maps.Values(l.limitedServers), compareEnds)
 }

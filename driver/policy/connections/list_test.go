@@ -69,8 +69,30 @@ func TestFullListDropsEntriesOfItsLargestShare(t *testing.T) {
 		}
 	}
 	n := filled(&l)
-	if len(n.Connections) != maxEntries || !slices.ContainsFunc(n.Connections, func(c Connection) bool { return c.From.Name == "web" }) {
+	if len(n.Connections) > maxEntries || !slices.ContainsFunc(n.Connections, func(c Connection) bool { return c.From.Name == "web" }) {
 		t.Errorf("%d entries, perhaps without that of web", len(n.Connections))
+	}
+}
+
+// Each `docker run --rm` has a new name, and leaves a share behind.
+func TestFullListDropsOldJobsBeforeConnectionsInUse(t *testing.T) {
+	const services = 5
+	api, db := localEnd("api", "10.1.0.2"), localEnd("db", "10.1.0.3")
+	var l List
+	runJobs := func(first, count int) {
+		for job := first; job < first+count; job++ {
+			l.Add(tcpTo(localEnd(fmt.Sprint("job", job), "10.1.0.4"), db, 5432), listStart.Add(time.Duration(job)*time.Second))
+		}
+	}
+	runJobs(0, maxEntries)
+	for port := range services {
+		l.Add(tcpTo(api, db, port+1), listStart.Add(maxEntries*time.Second))
+	}
+	runJobs(maxEntries, 1000)
+	n := filled(&l)
+	ofAPI := slices.DeleteFunc(n.Connections, func(c Connection) bool { return c.From.Name != "api" })
+	if len(ofAPI) != services || len(n.LimitedClients) > 0 || len(n.Unseen) != 1 {
+		t.Errorf("api has %d entries; limited: %d; unseen: %q", len(ofAPI), len(n.LimitedClients), n.Unseen)
 	}
 }
 
