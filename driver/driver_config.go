@@ -36,7 +36,7 @@ type kernel interface {
 
 	Ensure(ctx context.Context, s datapath.State) ([]string, error)
 	Remove(ctx context.Context, s datapath.State) error
-	// Exchange adds elements and removes others, in one transaction.
+	// Exchange adds elements and removes others, in one transaction. The proxy then asks [Driver.Admits] again.
 	Exchange(ctx context.Context, add, remove []datapath.Element) error
 	// AwaitPackets waits until the firewall has finished with the packets that it is checking now.
 	AwaitPackets(ctx context.Context)

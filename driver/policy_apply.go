@@ -56,7 +56,7 @@ func (d *Driver) refreshPolicyTablesLocked() {
 }
 
 // Admits reports whether the policy of a container's network lets a client connect to the container. The client must
-// not be this host. If the network records connections, this one is added.
+// not be this host. If the network records connections, this one is listed as open.
 func (d *Driver) Admits(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -66,7 +66,7 @@ func (d *Driver) Admits(client netip.Addr, proto datapath.Proto, to netip.AddrPo
 			continue
 		}
 		if n.rec.Records() {
-			d.recordings.noteProxied(client, proto, to)
+			d.recordings.proxied.note(datapath.AttemptOpen, client, proto, to)
 		}
 		from := policy.Party{Addr: client}
 		if c := n.holders[client.String()]; c != nil && c.holdsLocked() {

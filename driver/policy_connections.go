@@ -22,12 +22,8 @@ import (
 // The firewall records connections by address, and addresses are reused. So the driver reads them regularly, whenever a
 // container comes or goes on any host, and before a policy changes. The lists are in memory only.
 
-const (
-	// readInterval is the longest time between two reads while a network records, and minReadPause the shortest.
-	readInterval, minReadPause = 10 * time.Second, 100 * time.Millisecond
-	// maxProxied limits the different connections of the proxy between two reads.
-	maxProxied = 4096
-)
+// readInterval is the longest time between two reads while a network records, and minReadPause the shortest.
+const readInterval, minReadPause = 10 * time.Second, 100 * time.Millisecond
 
 // recordings has the connection lists of the networks.
 type recordings struct {
@@ -37,11 +33,11 @@ type recordings struct {
 	reading  sync.Mutex
 	counters connections.Counters
 
-	// mu guards this group. It comes after Driver.mu.
+	// mu guards byNetwork. It is held while a read is resolved, so nothing takes it under Driver.mu.
 	mu        sync.Mutex
 	byNetwork map[string]*recording
-	// proxied counts the connections to published ports that the proxy has checked since the last read.
-	proxied map[datapath.Attempt]uint64
+
+	proxied proxiedConnections
 }
 
 // recording is the list of one network.
@@ -115,7 +111,7 @@ func (d *Driver) readConnections(ctx context.Context) error {
 		return err
 	}
 	var hostAddrs map[string][]netip.Prefix
-	if len(entries) > 0 || r.hasProxied() {
+	if len(entries) > 0 || !r.proxied.isEmpty() {
 		if hostAddrs, err = d.allHostAddresses(ctx); err != nil {
 			return err
 		}
@@ -123,7 +119,7 @@ func (d *Driver) readConnections(ctx context.Context) error {
 	networks = d.recordedNetworks() // A container may have started during the read.
 	others, bridges := containersOf(networks)
 	changes := r.counters.Changes(entries, now)
-	r.takeProxied(changes)
+	r.proxied.moveTo(changes)
 	for _, n := range networks {
 		if n.rec.Records() {
 			directory := connections.NewDirectory(n.rec, n.local, d.remoteMembers(n.rec))
@@ -246,40 +242,6 @@ func (r *recordings) add(id string, resolver connections.Resolver, judge connect
 	}
 	resolver.Before, x.directory = x.directory, resolver.Now
 	x.refused += x.list.AddAttempts(changes, resolver, judge, now)
-}
-
-// noteProxied counts a connection to a published port that the proxy serves. The firewall sees only the proxy's own.
-func (r *recordings) noteProxied(client netip.Addr, proto datapath.Proto, to netip.AddrPort) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	attempt := datapath.Attempt{From: client.WithZone(""), To: to.Addr(), Proto: proto, Port: to.Port()}
-	if _, known := r.proxied[attempt]; !known && len(r.proxied) >= maxProxied {
-		attempt = datapath.Attempt{Kind: datapath.AttemptServerLimited, To: to.Addr()}
-	}
-	if r.proxied == nil {
-		r.proxied = map[datapath.Attempt]uint64{}
-	}
-	r.proxied[attempt]++
-}
-
-func (r *recordings) hasProxied() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return len(r.proxied) > 0
-}
-
-// takeProxied moves the proxy's connections to the changes of a read.
-func (r *recordings) takeProxied(changes map[datapath.Attempt]uint64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for attempt, count := range r.proxied {
-		changes[attempt] += count
-		if attempt.Proto == datapath.TCP { // The proxy checks a client after the handshake.
-			attempt.Kind = datapath.AttemptOpen
-			changes[attempt] = 0
-		}
-	}
-	r.proxied = nil
 }
 
 // Connections returns what each network has recorded up to now, sorted by ID.

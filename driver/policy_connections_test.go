@@ -127,6 +127,7 @@ func TestClientThatTheProxyRefusesIsListed(t *testing.T) {
 	if r.d.Admits(client, datapath.TCP, netip.MustParseAddrPort("10.1.0.3:80")) {
 		t.Fatal("the client is admitted")
 	}
+	r.d.CountProxied(client, datapath.TCP, netip.MustParseAddrPort("10.1.0.3:80"))
 	list := r.connectionsOfNet1().Connections
 	if len(list) != 1 || list[0].From.Address != client || list[0].To.Endpoint != ep2 || list[0].Allowed || list[0].Count != 1 {
 		t.Errorf("got %+v", list)

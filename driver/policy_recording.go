@@ -63,7 +63,10 @@ func (d *Driver) setWatchedLocked(ctx context.Context, n *network, watched bool)
 	defer n.mu.Unlock()
 	rec := n.rec
 	rec.Watched = watched
-	return d.changeOrRollBackLocked(ctx, n, rec)
+	if err := d.changeOrRollBackLocked(ctx, n, rec); err != nil || !watched {
+		return err
+	}
+	return d.kernel.Exchange(ctx, nil, nil) // The proxy checks its open connections again, and so reports them.
 }
 
 // readConnectionsBeforeChange gives the connections so far the verdict of the policy that they met. If that fails, the

@@ -32,6 +32,8 @@ type Config struct {
 	// Admits reports whether the policies let a client other than this host connect to a container. If it is nil,
 	// all clients may. It may be called while Exchange runs.
 	Admits func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool
+	// CountProxied is called once for each connection of such a client to the proxy of a published port. It may be nil.
+	CountProxied func(client netip.Addr, proto datapath.Proto, to netip.AddrPort)
 	// OVSDB is the path at which the plugin sees the socket of Open vSwitch's database, and OVSDBOnHost its path on the
 	// host.
 	OVSDB, OVSDBOnHost string
@@ -127,7 +129,9 @@ func New(c Config) (_ *Kernel, err error) {
 		return nil, err
 	}
 	k.ovs = &ovs.Switch{Socket: c.OVSDB, OnHost: c.OVSDBOnHost, Instance: in.Name, Index: k.links.Index, NoOffload: k.links.NoOffload}
-	k.sockets = ports.NewSockets(ports.Config{Log: c.Log, Admits: k.admits(c.Admits), AdmitsBroadcasts: k.admitsBroadcasts, NeedsPortTag: k.needsPortTag})
+	k.sockets = ports.NewSockets(ports.Config{
+		Log: c.Log, Admits: k.admits(c.Admits), Count: c.CountProxied, AdmitsBroadcasts: k.admitsBroadcasts, NeedsPortTag: k.needsPortTag,
+	})
 	k.flows = newFlows(c.Log, k.links.AddressesOf)
 	// Packets that arrived while the table was missing went to the listening sockets, so their conntrack entries are
 	// deleted when the table is restored.

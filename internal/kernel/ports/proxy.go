@@ -77,6 +77,15 @@ func (p *proxy) connect(ctx context.Context, own bool, proto datapath.Proto, to 
 	return p.Dial(ctx, d, proto.String(), to.String())
 }
 
+// admitsNew is Admits for a new connection, which it counts.
+func (p *proxy) admitsNew(client netip.Addr, proto datapath.Proto, to netip.AddrPort) (own, ok bool) {
+	own, ok = p.Admits(client, proto, to)
+	if !own && p.Count != nil {
+		p.Count(client, proto, to)
+	}
+	return own, ok
+}
+
 // Recheck checks all clients of the proxies against the policy again, and ends the connections that it denies.
 func (s *Sockets) Recheck() {
 	s.proxy.changes.Add(1)

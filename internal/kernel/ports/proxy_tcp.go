@@ -51,7 +51,7 @@ func (t *tcpProxy) ready() (pause time.Duration) {
 		}
 		from := client.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
 		change := t.changes.Load()
-		own, ok := t.Admits(from, datapath.TCP, to)
+		own, ok := t.admitsNew(from, datapath.TCP, to)
 		if !ok {
 			reset(client)
 			continue

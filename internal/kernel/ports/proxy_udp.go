@@ -155,7 +155,7 @@ func (u *udpProxy) session(client udpClient) (*udpSession, error) {
 		return nil, nil
 	}
 	to, change := u.destination(client), u.changes.Load()
-	own, ok := u.Admits(client.addr.Addr().Unmap(), datapath.UDP, to)
+	own, ok := u.admitsNew(client.addr.Addr().Unmap(), datapath.UDP, to)
 	if !ok {
 		return nil, nil
 	}

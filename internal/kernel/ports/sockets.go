@@ -79,6 +79,8 @@ type Config struct {
 	// Admits reports whether a client of a proxy may connect to a container (ok), and whether the client is this
 	// host (own), for which the firewall decides. If it is nil, all clients count as this host.
 	Admits func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) (own, ok bool)
+	// Count is called once for each connection of a client other than this host, admitted or not. It may be nil.
+	Count func(client netip.Addr, proto datapath.Proto, to netip.AddrPort)
 	// AdmitsBroadcasts reports whether UDP broadcasts from the link with an index may reach published ports. If it is
 	// nil, none may.
 	AdmitsBroadcasts func(link int) bool

@@ -225,13 +225,16 @@ func newKernel(s Settings, p *components, log *logrus.Logger) (*kernel.Kernel, e
 	admits := func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) bool {
 		return p.driver.Admits(client, proto, to) // p.driver is set later, before any port is published
 	}
+	count := func(client netip.Addr, proto datapath.Proto, to netip.AddrPort) {
+		p.driver.CountProxied(client, proto, to)
+	}
 	ovsdb := filepath.Join(s.state, "ovsdb.sock")
 	onHost := ovsdb
 	if id := managedPluginID(s.state); id != "" {
 		onHost = "$(docker info -f '{{.DockerRootDir}}')/plugins/" + id + "/propagated-mount/ovsdb.sock"
 	}
 	return kernel.New(kernel.Config{
-		Instance: s.instance, Unguarded: s.guard == "off", Admits: admits, OVSDB: ovsdb, OVSDBOnHost: onHost, Log: log,
+		Instance: s.instance, Unguarded: s.guard == "off", Admits: admits, CountProxied: count, OVSDB: ovsdb, OVSDBOnHost: onHost, Log: log,
 	})
 }
 
