@@ -14,7 +14,7 @@ import (
 // records anyway. The request ends with the plugin's process, like the list.
 func (d *Driver) Record(ctx context.Context, id string, duration time.Duration) error {
 	if err := connections.CheckDuration(duration); err != nil {
-		return err
+		return fmt.Errorf("a recording of %s: %w", duration, err)
 	}
 	d.change.Lock()
 	defer d.change.Unlock()

@@ -26,6 +26,16 @@ type connectionsView struct {
 	refused, json bool
 }
 
+// recordingTime is the value of --record.
+type recordingTime struct{ durationValue }
+
+func (r *recordingTime) Set(text string) error {
+	if err := r.durationValue.Set(text); err != nil {
+		return err
+	}
+	return connections.CheckDuration(time.Duration(r.durationValue))
+}
+
 // connections implements `weft connections`.
 func (p program) connections() *cobra.Command {
 	c := &cobra.Command{
@@ -39,7 +49,7 @@ older than the recording.`,
 		Example: "  weft connections shop --record 1h\n  weft connections shop --refused --follow",
 	}
 	var v connectionsView
-	var recordFor durationValue
+	var recordFor recordingTime
 	c.Flags().Var(&recordFor, "record", "record the network's connections for this time, at most 8d; 0 stops")
 	c.Flags().BoolVar(&v.refused, "refused", false, "only the connections that the policy refuses")
 	c.Flags().BoolVar(&v.json, "json", false, "print JSON; with --follow, one line for each connection")
@@ -49,9 +59,6 @@ older than the recording.`,
 		ctx, record := c.Context(), c.Flags().Changed("record")
 		if record && len(words) == 0 {
 			return usageErrorf("--record needs a network, as in `weft connections NETWORK --record 1h`")
-		}
-		if err := connections.CheckDuration(time.Duration(recordFor)); err != nil {
-			return usageError{err}
 		}
 		list, err := p.recordedConnections(ctx, find, daemon.ConnectionsRequest{}, words...)
 		if err != nil {
@@ -65,7 +72,7 @@ older than the recording.`,
 			v.networkID = n.ID
 		}
 		if record {
-			req := daemon.ConnectionsRequest{Network: v.networkID, RecordFor: time.Duration(recordFor)}
+			req := daemon.ConnectionsRequest{Network: v.networkID, RecordFor: time.Duration(recordFor.durationValue)}
 			if list, err = p.recordedConnections(ctx, find, req); err != nil {
 				return err
 			}
@@ -99,13 +106,18 @@ func (p program) printConnections(v connectionsView, list []connections.Network)
 	}
 	out := terminal.Writer{Writer: p.out}
 	if len(list) == 0 {
-		_, err := fmt.Fprintln(out, "no network records its connections; to begin, run `weft connections NETWORK --record 1h`")
+		_, err := fmt.Fprintf(out, "no network records its connections; to begin, run `%sweft connections NETWORK --record 1h`\n", p.sudo())
 		return err
 	}
 	for i, n := range list {
 		heading := strings.Repeat("\n", min(i, 1)) + "network " + n.Title() + " " + n.Period()
-		if n.Since.IsZero() {
-			heading += "; to begin, run `weft connections " + n.Title() + " --record 1h`"
+		switch {
+		case n.Since.IsZero():
+			heading += fmt.Sprintf("; to begin, run `%sweft connections %s --record 1h`", p.sudo(), n.Title())
+		case len(n.Connections) == 0 && v.refused:
+			heading += "\nno refused connections"
+		case len(n.Connections) == 0:
+			heading += "\nno connections"
 		}
 		if _, err := fmt.Fprintln(out, heading); err != nil {
 			return err
@@ -150,6 +162,9 @@ func (p program) followConnections(ctx context.Context, find func() (string, err
 			return err
 		}
 		before, list = list, v.filter(next)
+		if v.networkID != "" && len(list) == 0 { // A new network of that name has another ID, and its own list.
+			return fmt.Errorf("network %s has been removed", before[0].Title())
+		}
 	}
 }
 

@@ -1,7 +1,7 @@
 package connections
 
 import (
-	"fmt"
+	"errors"
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -13,7 +13,7 @@ const MaxDuration = 8 * 24 * time.Hour
 // CheckDuration returns an error if a network cannot record for that time.
 func CheckDuration(d time.Duration) error {
 	if d < 0 || d > MaxDuration {
-		return fmt.Errorf("a recording of %s: write a time of at most 8d, or 0 to stop", d)
+		return errors.New("write a time of at most 8d, or 0 to stop")
 	}
 	return nil
 }
