@@ -60,10 +60,8 @@ func upgradeUnderTraffic(t *testing.T, commit string) {
 	}
 	pull := func() { typeCommands(t, e, "../docs/upgrade.md", "docker plugin upgrade", hub, release.Version) }
 	unpack := func() { runCodeBlock(t, e, "../docs/upgrade.md", "tar -xzf weft-plugin", file) }
-	// The plugin reads etcd's certificate only after it has opened its files and adopted their records.
-	failWithOpenState := func() {
-		failsToUpgrade(t, e, `"serve",`, `"serve", "--store=etcds://127.0.0.1:2379", "--store-ca=/missing",`, "setting STORE: open store")
-	}
+	// The plugin first uses this capability after it has opened its files.
+	failWithOpenState := func() { failsToUpgrade(t, e, "CAP_NET_ADMIN", "CAP_KILL", "operation not permitted") }
 	changes := []change{{"a bundle that fails after it has opened the state", first, failWithOpenState}}
 	if harness.Nightly(t.Name() + ": a bundle that does not start") {
 		changes = append(changes, change{"a bundle that does not start", first, func() { failsToUpgrade(t, e, `"/weft"`, `"/missing"`, "/missing") }})
