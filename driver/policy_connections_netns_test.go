@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 
@@ -81,7 +82,7 @@ func TestRecordedVerdictsEqualWhatPacketsDid(t *testing.T) {
 
 func TestScanHidesNoConnectionOfAnotherContainer(t *testing.T) {
 	t.Parallel()
-	p := newPoliced(t, map[string]any{"deny": "scanner -> *"}, map[string]string{"db": "db", "scanner": "scanner", "web": "web"})
+	p := newPoliced(t, map[string]any{"deny": "scanner -> * udp"}, map[string]string{"db": "db", "scanner": "scanner", "web": "web"})
 	db, scanner, web := p.all["db"], p.all["scanner"], p.all["web"]
 	scanner.reaches(t, "udp", db.v4+":53", false) // The scan must not wait for ARP.
 	scanner.ns.Do(func() {
@@ -95,6 +96,9 @@ func TestScanHidesNoConnectionOfAnotherContainer(t *testing.T) {
 			_, _ = c.WriteToUDP(nil, &net.UDPAddr{IP: net.ParseIP(db.v4), Port: port})
 		}
 	})
+	for port := 61001; port <= 61020; port++ { // Over its rate, the scanner must not make db look like a client.
+		echoes(scanner.connectToEcho(t, db, strconv.Itoa(port)), waittest.Timeout)
+	}
 	if !web.reaches(t, "tcp", db.v4+":80", true) {
 		t.Fatal("web does not reach db")
 	}
@@ -105,6 +109,9 @@ func TestScanHidesNoConnectionOfAnotherContainer(t *testing.T) {
 	n := p.recorded(t)
 	if !slices.Contains(verdictLines(n), web.v4+" "+db.v4+" tcp 80 true") {
 		t.Errorf("the connection of web is missing among %d", len(n.Connections))
+	}
+	if i := slices.IndexFunc(n.Connections, func(c connections.Connection) bool { return c.From.Address.String() == db.v4 }); i >= 0 {
+		t.Errorf("db is listed as a client: %+v", n.Connections[i])
 	}
 	if len(n.LimitedClients) != 1 || !slices.Equal(n.LimitedClients[0].Groups, []string{"scanner"}) {
 		t.Errorf("limited clients: %v", n.LimitedClients)

@@ -19,7 +19,12 @@ func frameRecordingSets() []Set {
 func frameRecordingChains(t *nftables.Table) []*nftables.Chain {
 	// Chain record_switched selects the frames of recorded containers between two ports of a bridge.
 	base := recordingChain(t, "record_switched", nftables.ChainHookForward, -200)
-	return append([]*nftables.Chain{base}, frameRecorder.chains(t)...)
+	cs := append([]*nftables.Chain{base}, frameRecorder.chains(t)...)
+	for _, s := range frameRecorder.sides() {
+		// Chain SIDE_accepted notes a server whose client was over its rate. Its replies would count as its own requests.
+		cs = append(cs, &nftables.Chain{Name: s.chain("accepted"), Table: t})
+	}
+	return cs
 }
 
 // frameRecording returns the rules that record frames between the ports of a bridge. Not every kernel tracks
@@ -46,15 +51,21 @@ func frameRecording() []Rule {
 			in(chain, ip6, isLaterFragment(), accept),
 			in(chain, udp, connectsDown(sport, dport), started),
 			in(chain, tcp, isSYN, started),
-			// The answers to a scan are no open connection.
-			in(chain, tcp, tcpFlags(tcpFIN|tcpSYN|tcpRST|tcpACK, expr.CmpOpNeq, tcpACK), accept))
+			// The end of a connection, or its refusal, is no open connection.
+			in(chain, tcp, tcpFlags(tcpFIN|tcpRST|tcpACK, expr.CmpOpNeq, tcpACK), accept))
 		for _, v6 := range families {
+			ip, served, asReply := s.isFamily(v6), s.set("served", v6), []source{daddr(v6), saddr(v6), l4proto, sport}
 			rs = append(rs,
-				in(chain, tcp, s.isFamily(v6), isIn(s.set("open", v6), s.attempt(v6)...), accept),
-				// The frame is a reply from a known server's port.
-				in(chain, s.isFamily(v6), isIn(s.set("served", v6), daddr(v6), saddr(v6), l4proto, sport), accept))
+				in(chain, tcp, ip, isIn(s.set("open", v6), s.attempt(v6)...), accept),
+				// The frame is a reply from a known server's port. The entry has the bridge port of either end.
+				in(chain, ip, isIn(served, slices.Concat([]source{oif}, asReply)...), accept),
+				in(chain, ip, isIn(served, slices.Concat([]source{iif}, asReply)...), accept))
+			rs = append(rs,
+				in(s.chain("accepted"), ip, jump(s.chain("rate"))),
+				in(s.chain("accepted"), ip, renewIn(served, s.key(asReply...), servedTimeout)))
 		}
 		rs = append(rs,
+			in(chain, tcp, tcpFlags(tcpSYN, expr.CmpOpNeq, 0), goTo(s.chain("accepted"))),
 			in(chain, tcp, goTo(s.chain("open"))),
 			in(chain, udp, started),
 			in(chain, isByte(l4proto, unix.IPPROTO_SCTP), started),

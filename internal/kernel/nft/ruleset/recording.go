@@ -73,7 +73,7 @@ func (r recorder) sets() (defs []Set) {
 		add(r.set("client_over", v6), maxOutsideClients, new(datapath.AttemptClientLimited), outsider...)
 		client, server := fieldHost, fieldTo
 		if r == frameRecorder {
-			add(r.set("served", v6), maxAttempts, nil, fieldHost, fieldTo, fieldProto, fieldPort)
+			add(r.set("served", v6), maxAttempts, nil, withPort...)
 			if v6 { // the sets of bridge ports serve both families
 				continue
 			}
@@ -175,7 +175,7 @@ func (s recordSide) entries() (rs []Rule) {
 				in(chain, ip, addTo(set, x.key, timeout, x.counter...)))
 			if s.recorder == frameRecorder && x.step != "portless" {
 				// Note which end is the server, because the ports do not always show it.
-				rs = append(rs, in(chain, ip, renewIn(s.set("served", v6), []source{saddr(v6), daddr(v6), l4proto, dport}, servedTimeout)))
+				rs = append(rs, in(chain, ip, renewIn(s.set("served", v6), x.key, servedTimeout)))
 			}
 		}
 	}
