@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -32,6 +33,9 @@ func ParseFile(data []byte) (Policy, error) {
 	text, err := input.Text(data)
 	if err != nil {
 		return Policy{}, err
+	}
+	if json.Valid(text) { // such as a list of connections, which weft policy try takes after the policy
+		return Policy{}, errors.New("this is JSON, not a policy; give a file with lines such as policy=closed and allow " + example)
 	}
 	p, err := parseLines(softLineBreaks.Replace(string(text)))
 	if err != nil {

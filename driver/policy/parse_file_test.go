@@ -80,6 +80,7 @@ func TestInvalidPolicyFileErrorNamesTheCause(t *testing.T) {
 		"deny\n":                          "line 1: no rule",
 		"policy=open\ndeny: |\n  a -> b":  "line 2: | begins a block of YAML",
 		"policy=open; web -> db":          "cannot start with",
+		"[\n  {\"host\": \"h2\"}\n]\n":    "this is JSON, not a policy",
 		"policy=“closed”":                 "smart quote",
 		"policy=open\nPolicy=closed":      "appears twice",
 		"deny web \x96> db":               "not in UTF-8",
@@ -88,6 +89,16 @@ func TestInvalidPolicyFileErrorNamesTheCause(t *testing.T) {
 		_, err := ParseFile([]byte(text))
 		if err == nil || !strings.Contains(err.Error(), cause) {
 			t.Errorf("%q: got %v, want %q", text, err, cause)
+		}
+	}
+}
+
+// People copy the lines of a policy file into the options of a Compose file.
+func TestRuleWithKeywordOfPolicyFileIsRefusedWithAdvice(t *testing.T) {
+	for _, keyword := range []string{"allow", "deny"} {
+		_, err := ParseRules(keyword + " web -> db tcp 5432")
+		if want := "without that word, under the option " + keyword; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", keyword, err, want)
 		}
 	}
 }

@@ -108,6 +108,9 @@ func parseRule(text string) (r Rule, err error) {
 	if r.From, rest, err = parsePeers(fields(from)); err != nil {
 		return r, err
 	}
+	if first := fields(from)[0]; len(rest) > 0 && (first == "allow" || first == "deny") {
+		return r, fmt.Errorf("%[1]q is not part of a rule; write the rule without that word, under the option %[1]s", first)
+	}
 	if len(rest) > 0 {
 		return r, fmt.Errorf("%q before the arrow; write commas between groups, and ports at the end, as %s", clip(rest[0]), example)
 	}
