@@ -30,7 +30,11 @@ func ParseList(data []byte, local connections.Network) (connections.Network, err
 		return connections.Network{}, fmt.Errorf("not a list of connections (it names no host); %s", advice)
 	}
 	lists = slices.DeleteFunc(lists, func(other connections.Network) bool { return !isSameNetwork(other, local) })
-	if len(lists) != 1 {
+	if len(lists) == 0 {
+		return connections.Network{}, fmt.Errorf("has no list of network %s; save the output of `weft connections %[1]s --json` on the other host",
+			local.Title())
+	}
+	if len(lists) > 1 {
 		return connections.Network{}, fmt.Errorf("has %d lists of network %s; %s", len(lists), local.Title(), advice)
 	}
 	list := lists[0]
