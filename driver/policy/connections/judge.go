@@ -24,9 +24,9 @@ func (j Judge) Decide(c Connection) policy.Decision {
 	isDNS := c.Port == 53 && (proto == datapath.UDP || proto == datapath.TCP)
 	switch {
 	case c.To.Kind == Gateway && proto == policy.ICMP:
-		return policy.Decision{Allowed: true, By: "the gateway always answers pings"}
+		return policy.Decision{Allowed: true, By: "the gateway, which always answers pings"}
 	case c.To.Kind == Gateway && isDNS && j.gatewayDNS:
-		return policy.Decision{Allowed: true, By: "the gateway always serves DNS"}
+		return policy.Decision{Allowed: true, By: "the gateway, which always serves DNS"}
 	case j.context.EgressAllow && from.Member && !to.Member: // What egress_allow refuses never gets to the record.
 		return policy.Decision{Allowed: true, By: "egress_allow"}
 	}
