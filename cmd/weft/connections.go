@@ -93,6 +93,7 @@ func (v connectionsView) filter(list []connections.Network) []connections.Networ
 			continue
 		}
 		if v.refused {
+			n.OnlyRefused = true
 			n.Connections = slices.DeleteFunc(n.Connections, func(c connections.Connection) bool { return c.Allowed })
 		}
 		shown = append(shown, n)

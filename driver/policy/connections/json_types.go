@@ -33,6 +33,8 @@ type Network struct {
 	// LimitedServers have had more clients than it records for one server.
 	LimitedClients []End `json:"limitedClients,omitempty"`
 	LimitedServers []End `json:"limitedServers,omitempty"`
+	// OnlyRefused is set in the output of --refused, which lacks the allowed connections.
+	OnlyRefused bool `json:"onlyRefused,omitempty"`
 	// Refused counts the refused attempts since the plugin's start, also those that have left the list.
 	Refused     uint64       `json:"refused"`
 	Connections []Connection `json:"connections"`

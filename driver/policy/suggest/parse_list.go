@@ -42,6 +42,9 @@ func ParseList(data []byte, local connections.Network) (connections.Network, err
 		return list, fmt.Errorf("host %s has not recorded on network %s; start that there with `weft connections %[2]s --record 1h`, "+
 			"and save the list again later", terminal.Word(list.Host), local.Title())
 	}
+	if list.OnlyRefused {
+		return list, errors.New("has only the refused connections; save the list again, without --refused")
+	}
 	for i, c := range list.Connections {
 		if !isValidEnd(c.From) || !isValidEnd(c.To) || c.Protocol == 0 && c.Port != 0 {
 			return list, fmt.Errorf("connection %d lacks a valid kind, address or protocol; %s", i+1, advice)

@@ -62,6 +62,7 @@ func TestWrongListIsRefusedWithAdvice(t *testing.T) {
 		{marshal(t, connections.Network{Name: "blog", Host: "h2", Since: since}), "`weft connections shop --json`"},
 		{marshal(t, listOf("h2"), listOf("h3")), "has 2 lists"},
 		{marshal(t, connections.Network{Name: "shop", Host: "h2"}), "host h2 has not recorded on network shop"},
+		{marshal(t, connections.Network{Name: "shop", Host: "h2", Since: since, OnlyRefused: true}), "without --refused"},
 		{strings.Replace(valid, `"container"`, `"pod"`, 1), "connection 1 lacks"},
 		{strings.Replace(valid, `"protocol":"tcp",`, "", 1), "connection 1 lacks"},
 		{strings.Replace(valid, `"tcp"`, `"quic"`, 1), "write tcp, udp"},
