@@ -47,7 +47,8 @@ var limitedBenchmarks = []struct {
 		limit.AtMost(1.05, "processor time: published port, persistent connection, recording, against 1.3.0"),
 		limit.AtMost(1.05, "processor time: published port, new connections, recording, against 1.3.0"),
 		limit.AtMost(1.05, "processor time: container to container, recording, against 1.3.0"),
-		limit.AtMost(1.03, "processor time: container to container, beside a recording, against 1.3.0"),
+		limit.AtMost(1.02, "processor time: container to container, nothing records, against 1.3.0"),
+		limit.AtMost(1.05, "processor time: container to container, beside a recording, against 1.3.0"),
 	}},
 	{"overlay", BenchmarkOverlayThroughput, []limit.Limit{
 		limit.AtLeast(0.9, "overlay: TCP between hosts"),

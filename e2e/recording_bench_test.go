@@ -22,14 +22,20 @@ func BenchmarkRecordingCost(b *testing.B) {
 		host.addPair(b, "site", weftDrivers, "-p", fmt.Sprintf("%d:%[1]d", costPort))
 		host.addPair(b, "beside", weftDrivers)
 	}
-	if _, err := h.ours.AsUser(harness.Suite.Weft, "connections", "site", "--record", "1h"); err != nil {
-		b.Fatal(err)
+	within := func(network, what string) {
+		compareCost(b, "container to container, "+what, persistentConnection, h.ours.within(b, network), h.theirs.within(b, network))
+	}
+	recordFor := func(duration string) {
+		if _, err := h.ours.AsUser(harness.Suite.Weft, "connections", "site", "--record", duration); err != nil {
+			b.Fatal(err)
+		}
 	}
 	for b.Loop() {
+		within("site", "nothing records, against 1.3.0")
+		recordFor("1h")
 		h.comparePublished(b, "recording, against 1.3.0")
-		ours, theirs := h.ours.within(b, "site"), h.theirs.within(b, "site")
-		compareCost(b, "container to container, recording, against 1.3.0", persistentConnection, ours, theirs)
-		ours, theirs = h.ours.within(b, "beside"), h.theirs.within(b, "beside")
-		compareCost(b, "container to container, beside a recording, against 1.3.0", persistentConnection, ours, theirs)
+		within("site", "recording, against 1.3.0")
+		within("beside", "beside a recording, against 1.3.0")
+		recordFor("0")
 	}
 }

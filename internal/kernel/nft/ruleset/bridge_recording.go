@@ -45,6 +45,10 @@ func frameRecording() []Rule {
 	}
 	for _, s := range frameRecorder.sides() {
 		chain, started := s.chain("record"), goTo(s.chain("started"))
+		for _, v6 := range families {
+			// Most frames belong to a known connection.
+			rs = append(rs, in(chain, s.isFamily(v6), tcp, tcpFlags(tcpSYN, expr.CmpOpEq, 0), isIn(s.set("open", v6), s.attempt(v6)...), accept))
+		}
 		rs = append(rs,
 			// Later fragments have no ports.
 			in(chain, ip4, isFragment4(expr.CmpOpNeq, 0), accept),
@@ -56,7 +60,6 @@ func frameRecording() []Rule {
 		for _, v6 := range families {
 			ip, served, asReply := s.isFamily(v6), s.set("served", v6), []source{daddr(v6), saddr(v6), l4proto, sport}
 			rs = append(rs,
-				in(chain, tcp, ip, isIn(s.set("open", v6), s.attempt(v6)...), accept),
 				// The frame is a reply from a known server's port. The entry has the bridge port of either end.
 				in(chain, ip, isIn(served, slices.Concat([]source{oif}, asReply)...), accept),
 				in(chain, ip, isIn(served, slices.Concat([]source{iif}, asReply)...), accept))
