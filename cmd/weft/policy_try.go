@@ -51,14 +51,14 @@ func (p program) tryPolicy(ctx context.Context, find func() (string, error), wor
 	if err := p.printRefusals(refusals); err != nil {
 		return err
 	}
-	notes := coverageNotes(traffic)
+	var warnings strings.Builder
 	for _, warning := range traffic.Gaps() {
-		notes += "# warning: " + warning + "\n"
+		fmt.Fprintf(&warnings, "# warning: %s\n", warning)
 	}
 	namesNote := p.mistakenNamesNote(p.mistakenNames(ctx, n, tried))
 	n.Policy = tried.String()
 	empty, _ := n.Empty() // The policy has been parsed, so Empty cannot fail.
-	_, err = fmt.Fprint(out, notes, emptyGroupsNote(empty), namesNote)
+	_, err = fmt.Fprint(out, coverageNotes(traffic), warnings.String(), emptyGroupsNote(empty), namesNote)
 	if err == nil && cuts > 0 {
 		return errReported
 	}

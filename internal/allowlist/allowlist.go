@@ -264,7 +264,7 @@ func checkName(word, name string) error {
 		return fmt.Errorf("%s is neither a name nor an address; write api.github.com, *.pypi.org "+
 			"(not pypi.org/simple, not a*.org; other letters than a to z as xn--…), or 10.0.0.0/8", quote(word))
 	}
-	if _, last, _ := cutLast(base); strings.Trim(last, "0123456789") == "" {
+	if last := base[strings.LastIndexByte(base, '.')+1:]; strings.Trim(last, "0123456789") == "" {
 		return fmt.Errorf("%s is neither a name nor an address: an address has four numbers of 0 to 255", quote(word))
 	}
 	// Anybody can register a name below a public suffix.
@@ -272,11 +272,6 @@ func checkName(word, name string) error {
 		return fmt.Errorf("%s would allow names that anybody can register; name the domains, as *.example.%s", quote(word), base)
 	}
 	return nil
-}
-
-func cutLast(name string) (before, last string, found bool) {
-	i := strings.LastIndexByte(name, '.')
-	return name[:max(i, 0)], name[i+1:], i >= 0
 }
 
 // quote shortens and quotes user input for an error message.

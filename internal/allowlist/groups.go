@@ -98,7 +98,7 @@ func looksLikeDestination(word string) bool {
 	if strings.ContainsAny(word, ":/*") || input.LooksLikeAddress(word) {
 		return true
 	}
-	_, last, hasDot := cutLast(word)
+	_, last, hasDot := strings.CutLast(word, ".")
 	_, isTopLevel := publicsuffix.PublicSuffix(last)
 	return hasDot && isTopLevel
 }

@@ -43,10 +43,11 @@ func TestOverlayWhoseOptionsLostAgainstSetPolicyIsReported(t *testing.T) {
 		"no options":      {"policy=closed", nil, true, health.PolicyTemporary, ""},
 		"set afterwards":  {"policy=closed", closed, false, health.PolicyTemporary, ""},
 	} {
-		p := Plugin{Policies: map[string]string{"n1": c.inEffect}}
-		p.Networks = []status.Network{{ID: "n1", Mode: "overlay", PolicyByCommand: true, PolicyAdopted: c.adopted}}
-		n := engine.Network{ID: "n1", Name: "blue"}
-		n.Options = c.options
+		p := Plugin{
+			Policies: map[string]string{"n1": c.inEffect},
+			Networks: []status.Network{{ID: "n1", Mode: "overlay", PolicyByCommand: true, PolicyAdopted: c.adopted}},
+		}
+		n := engine.Network{ID: "n1", Name: "blue", Options: c.options}
 		list := checkPoliciesByCommand(Facts{Plugins: []Plugin{p}, Engine: &engine.Engine{Networks: []engine.Network{n}}})
 		var got health.Finding
 		if len(list) > 0 {

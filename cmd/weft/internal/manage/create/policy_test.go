@@ -22,8 +22,7 @@ func withPolicy(c Command, n matrix.Network) Command {
 
 // withBlue returns c for an engine that has the network blue.
 func withBlue(c Command, options map[string]string) Command {
-	n := engine.Network{ID: "n1", Name: "blue", Driver: c.Driver}
-	n.Options = options
+	n := engine.Network{ID: "n1", Name: "blue", Driver: c.Driver, Options: options}
 	n.IPAM.Options = map[string]string{"space": "blue"}
 	c.Networks = []engine.Network{n}
 	return c
