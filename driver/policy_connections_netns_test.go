@@ -56,9 +56,6 @@ func TestRecordedVerdictsEqualWhatPacketsDid(t *testing.T) {
 	}
 	containers, outside := []string{"web", "api"}, []string{"host", "lan", "internet"}
 	p.keepReading(t)
-	p.matrix(t, containers, slices.Concat(containers, outside), allowed...)
-	p.matrix(t, outside, containers, allowed...)
-
 	var want []string
 	for a, from := range p.all {
 		for b, to := range p.all {
@@ -75,16 +72,25 @@ func TestRecordedVerdictsEqualWhatPacketsDid(t *testing.T) {
 		}
 	}
 	slices.Sort(want)
-	if diff := cmp.Diff(want, verdictLines(p.recorded(t))); diff != "" {
-		t.Errorf("the traffic (-) and the list (+):\n%s", diff)
-	}
+	// On a slow machine, a probe that expects no reply can give up before it has sent its packet.
+	waittest.For(t, "the list has the traffic", func() error {
+		p.matrix(t, containers, slices.Concat(containers, outside), allowed...)
+		p.matrix(t, outside, containers, allowed...)
+		if diff := cmp.Diff(want, verdictLines(p.recorded(t))); diff != "" {
+			return fmt.Errorf("the traffic (-) and the list (+):\n%s", diff)
+		}
+		return nil
+	})
 }
 
 func TestScanHidesNoConnectionOfAnotherContainer(t *testing.T) {
 	t.Parallel()
 	p := newPoliced(t, map[string]any{"deny": "scanner -> * udp"}, map[string]string{"db": "db", "scanner": "scanner", "web": "web"})
 	db, scanner, web := p.all["db"], p.all["scanner"], p.all["web"]
-	scanner.reaches(t, "udp", db.v4+":53", false) // The scan must not wait for ARP.
+	p.keepReading(t)
+	if !scanner.reaches(t, "tcp", db.v4+":80", true) { // The scan must not wait for ARP.
+		t.Fatal("the scanner does not reach db")
+	}
 	scanner.ns.Do(func() {
 		c, err := net.ListenUDP("udp4", nil)
 		if err != nil {

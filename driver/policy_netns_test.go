@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -86,16 +87,23 @@ func (s testPeer) reaches(t *testing.T, proto, at string, expected bool) (ok boo
 			_, err := s.ns.Output("busybox", "ping", "-c", "1", "-W", "1", "-I", mine, host)
 			return err
 		}
-		d := net.Dialer{Timeout: patience(expected), LocalAddr: &net.TCPAddr{IP: net.ParseIP(mine)}}
-		if proto == "udp" {
-			d.Timeout, d.LocalAddr = patience(false), &net.UDPAddr{IP: net.ParseIP(mine)}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		timeout := patience(expected)
+		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(mine)}}
+		d.Control = func(string, string, syscall.RawConn) error { // With Dialer.Timeout, a slow machine might send no SYN.
+			time.AfterFunc(timeout, cancel)
+			return nil
 		}
-		c, err := d.DialContext(t.Context(), proto, at)
+		if proto == "udp" {
+			timeout, d = patience(false), net.Dialer{LocalAddr: &net.UDPAddr{IP: net.ParseIP(mine)}}
+		}
+		c, err := d.DialContext(ctx, proto, at)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = c.Close() }()
-		if !echoes(c, d.Timeout) {
+		if !echoes(c, timeout) {
 			return errors.New("no reply")
 		}
 		return nil
@@ -432,8 +440,8 @@ func (p policed) talk(t *testing.T, from, to string, fromPort, toPort int) (c ne
 }
 
 func echoes(c net.Conn, patience time.Duration) bool {
-	_ = c.SetDeadline(time.Now().Add(patience))
 	_, _ = c.Write([]byte("x"))
+	_ = c.SetReadDeadline(time.Now().Add(patience))
 	n, _ := c.Read(make([]byte, 1))
 	return n == 1
 }

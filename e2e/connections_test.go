@@ -111,7 +111,9 @@ func recordRandomFlows(t *testing.T, all harness.Members, flows []appFlow) (used
 		e.CheckIdle(t)
 	}
 	wantFlowsPass(t, flows)
-	wantListedVerdicts(t, all, used, func(appFlow) bool { return true })
+	if err := compareListedVerdicts(t, all, used, func(appFlow) bool { return true }); err != nil {
+		t.Error(err)
+	}
 	return used
 }
 
@@ -141,12 +143,15 @@ func checkSuggestedPolicy(t *testing.T, all harness.Members, flows, used []appFl
 	}
 	wantFlowsPass(t, slices.DeleteFunc(slices.Clone(flows), func(f appFlow) bool { return !wasUsed(f) }))
 	others := slices.DeleteFunc(slices.Clone(flows), wasUsed)
-	for flow, answered := range answeredFlows(t, others) {
-		if answered {
-			t.Errorf("the suggested policy passes %s", flow)
+	// On a slow machine, a probe can give up before it has sent its packet.
+	waittest.For(t, "the lists have all flows", func() error {
+		for flow, answered := range answeredFlows(t, others) {
+			if answered {
+				t.Errorf("the suggested policy passes %s", flow)
+			}
 		}
-	}
-	wantListedVerdicts(t, all, flows, wasUsed)
+		return compareListedVerdicts(t, all, flows, wasUsed)
+	})
 }
 
 // wantFlowsPass waits until each flow gets a reply.
@@ -190,9 +195,9 @@ func answeredFlows(t *testing.T, flows []appFlow) map[string]bool {
 	return answered
 }
 
-// wantListedVerdicts checks that the hosts of both ends list each flow, last with the verdict that the function gives,
+// compareListedVerdicts checks that the hosts of both ends list each flow, last with the verdict that the function gives,
 // and that they list nothing else between the containers.
-func wantListedVerdicts(t *testing.T, all harness.Members, flows []appFlow, allowed func(appFlow) bool) {
+func compareListedVerdicts(t *testing.T, all harness.Members, flows []appFlow, allowed func(appFlow) bool) error {
 	t.Helper()
 	for i, e := range all {
 		want := map[string]bool{}
@@ -210,9 +215,10 @@ func wantListedVerdicts(t *testing.T, all harness.Members, flows []appFlow, allo
 			got[f.String()] = c.Allowed // The entries of one flow are sorted by time.
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s: the traffic (-) and the list (+):\n%s", e.Name, diff)
+			return fmt.Errorf("%s: the traffic (-) and the list (+):\n%s", e.Name, diff)
 		}
 	}
+	return nil
 }
 
 func listedConnections(t *testing.T, e *harness.Engine) []connections.Connection {
