@@ -93,6 +93,7 @@ linters:
             - "!**/cmd/weft/internal/inspect/nettrace/**"
             - "!**/cmd/weft/internal/inspect/nftchain/**"
             - "!**/cmd/weft/internal/inspect/stubresolver/**" # opens the files of containers with O_PATH
+            - "!**/cmd/weft/status_line.go" # asks which job has the terminal
             - "!**/cmd/weft/terminal_test.go" # opens a pseudoterminal
             - "!**/cmd/weft/internal/doctor/*_netns_test.go"
             - "!**/e2e/**"

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/terminaltest"
 )
 
 const (
@@ -171,7 +172,7 @@ func (r macvlanReader) prepares(network, file string) {
 // confirms types a command of weft as root at a terminal, and answers up to two questions.
 func (r macvlanReader) confirms(command string) string {
 	args := strings.TrimPrefix(strings.TrimSpace(command), "sudo weft")
-	return r.types("(echo y; echo y) | script -qec 'stty cols 10000; " + harness.Suite.Weft + args + "' /dev/null")
+	return terminaltest.WithoutStatusLines(r.types("(echo y; echo y) | script -qec 'stty cols 10000; " + harness.Suite.Weft + args + "' /dev/null"))
 }
 
 // movesSharedNetwork confirms a command, with the steps that the guide adds for Compose 2.26.

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/terminaltest"
 )
 
 const (
@@ -67,7 +68,7 @@ func (u advisee) reachesAddedAddresses() {
 // answers runs weft migrate at a terminal, and gives the same answer to all questions.
 func (u advisee) answers(answer, flags string) string {
 	out, _ := u.shell(fmt.Sprintf(`(echo %[1]s; echo %[1]s; echo %[1]s) | script -qec "stty cols 10000; $0 migrate %s" /dev/null`, answer, flags))
-	return strings.ReplaceAll(out, "\r", "")
+	return strings.ReplaceAll(terminaltest.WithoutStatusLines(out), "\r", "")
 }
 
 // restoresRoute types the command that follows a text.

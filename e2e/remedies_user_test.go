@@ -15,6 +15,7 @@ import (
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/remedy"
+	"github.com/weftnet/weft/internal/testutil/terminaltest"
 )
 
 // site is the hosts that the cases of a remedySite share.
@@ -85,6 +86,7 @@ func (u *siteUser) runs(script string) string {
 func (u *siteUser) pastes(command string) string {
 	u.t.Helper()
 	out, err := u.project().try("sh", "-c", `echo y | SHELL=/bin/sh script -qec "stty cols 10000; $0" /dev/null`, command)
+	out = terminaltest.WithoutStatusLines(out)
 	if err != nil {
 		u.t.Fatalf("%s: %v\n%s", command, err, out)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/terminaltest"
 )
 
 // TestSetAndJoinApplyOrGoBack configures two hosts with `weft set` and `weft cluster join`.
@@ -48,6 +49,7 @@ func TestSetAndJoinApplyOrGoBack(t *testing.T) {
 		t.Errorf("a script reads more than KEY=VALUE:\n%s", list)
 	}
 	onTerminal, err := two.AsUser("script", "-qec", harness.Suite.Weft+" set", "/dev/null")
+	onTerminal = terminaltest.WithoutStatusLines(onTerminal)
 	if err != nil || !strings.Contains(onTerminal, "default: 10m\r\nGRACE=\r\n") {
 		t.Errorf("a terminal shows no default: %v\n%s", err, onTerminal)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/release"
+	"github.com/weftnet/weft/internal/testutil/terminaltest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -73,7 +74,7 @@ func (s manualSwarm) installFromBundle(t *testing.T) {
 		{script: "echo y | " + atTerminal, asks: true, granted: true},
 		{script: "echo n | " + atTerminal, granted: true},
 	} {
-		out := runScript(t, s.leader, c.script)
+		out := terminaltest.WithoutStatusLines(runScript(t, s.leader, c.script))
 		asks := strings.Contains(out, "[y/N]")
 		granted := strings.Contains(h.Settings(t), h.Socket())
 		warns := strings.Contains(out, "lacks Docker's socket")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/remedy"
+	"github.com/weftnet/weft/internal/testutil/terminaltest"
 )
 
 func TestPsAndStatusOfBusyHostFitTerminal(t *testing.T) {
@@ -40,6 +41,7 @@ func TestPsAndStatusOfBusyHostFitTerminal(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			out = terminaltest.WithoutStatusLines(out)
 			t.Logf("weft %s at %d columns:\n%s", command, width, out)
 			for line := range strings.SplitSeq(out, "\r\n") {
 				if len(line) > width && !strings.Contains(line, "weft address pin") { // That command is one line, to be pasted.
@@ -66,6 +68,7 @@ func wantProseFitsTerminal(t *testing.T, e *harness.Engine) {
 	} {
 		// The exit code only tells whether the command has found a problem.
 		out, _ := e.AsUser("script", "-qec", "stty cols 60; "+harness.Suite.Weft+" "+command, "/dev/null")
+		out = terminaltest.WithoutStatusLines(out)
 		t.Logf("weft %s:\n%s", command, out)
 		if !strings.Contains(out, "\r\n    ") {
 			t.Errorf("weft %s: no line is continued", command)

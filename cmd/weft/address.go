@@ -111,7 +111,7 @@ range in your router first: weft cannot see a device that sleeps. The declaratio
 		}
 		return refuseUnknown(c, words)
 	}
-	find = p.socketFlags(c.PersistentFlags())
+	find = p.socketFlags(c, c.PersistentFlags())
 	return c
 }
 

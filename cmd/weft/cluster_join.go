@@ -3,7 +3,6 @@ package main
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -18,6 +17,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/overlay"
 )
@@ -86,6 +86,7 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		await := func(ctx context.Context, socket string) (err error) {
 			p.printFirewallHint(ctx, token)
 			_, _ = fmt.Fprintf(p.out, "Waiting for %s\n", terminal.Printable(token.Peers[0]))
+			defer progress.Begin(ctx, "waiting up to %v for another host", joinTimeout).End()
 			joined, err = join.Await(ctx, socket, token, joinTimeout)
 			if err == nil && current["JOIN"] != given["JOIN"] {
 				err = join.CheckHosts(ctx, token)
@@ -135,12 +136,9 @@ func (p program) warnOfSeparateNetworks(ctx context.Context, socket string) {
 func (p program) joinToken(ctx context.Context, arg string) (token overlay.JoinConfig, err error) {
 	text := []byte(arg)
 	if arg == "-" {
-		read := make(chan []byte, 1)
-		go func() { read <- p.readToken() }()
-		select {
-		case text = <-read:
-		case <-ctx.Done():
-			return token, errors.New("interrupted")
+		text, _ = p.readToken(ctx) // After an error, the token is missing.
+		if ctx.Err() != nil {
+			return token, steps.Interrupted(ctx)
 		}
 	}
 	token, err = join.ParseToken(text)
@@ -157,16 +155,16 @@ func (p program) joinToken(ctx context.Context, arg string) (token overlay.JoinC
 	return token, nil
 }
 
-// readToken reads one line from a terminal, or all of any other input. After an error, the token is missing.
-func (p program) readToken() []byte {
+// readToken reads one line from a terminal, or all of any other input.
+func (p program) readToken(ctx context.Context) ([]byte, error) {
+	resume := progress.Pause(ctx, "") // The ssh before a pipe may ask for a password.
+	defer resume()
 	in := io.LimitReader(p.in, maxTokenInput)
-	if isTerminal(p.in) {
-		_, _ = fmt.Fprintln(p.err, "Paste the line that `weft cluster token` prints on the other host:")
-		line, _ := bufio.NewReader(in).ReadBytes('\n')
-		return line
+	if !isTerminal(p.in) {
+		return readUntilInterrupt(ctx, func() ([]byte, error) { return io.ReadAll(in) })
 	}
-	text, _ := io.ReadAll(in)
-	return text
+	_, _ = fmt.Fprintln(p.err, "Paste the line that `weft cluster token` prints on the other host:")
+	return readUntilInterrupt(ctx, func() ([]byte, error) { return bufio.NewReader(in).ReadBytes('\n') })
 }
 
 // printFirewallHint says how to open the cluster's ports, if this host has an active firewall.

@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/driver/policy/connections"
 	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -54,7 +55,7 @@ older than the recording.`,
 	c.Flags().BoolVar(&v.refused, "refused", false, "only the connections that the policy refuses")
 	c.Flags().BoolVar(&v.json, "json", false, "print JSON; with --follow, one line for each connection")
 	follow := c.Flags().BoolP("follow", "f", false, "go on printing connections as they come")
-	find := p.socketFlags(c.Flags())
+	find := p.socketFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		ctx, record := c.Context(), c.Flags().Changed("record")
 		if record && len(words) == 0 {
@@ -139,6 +140,7 @@ func (p program) printConnections(v connectionsView, list []connections.Network)
 
 // followConnections prints a list, and then each connection that is new or has had further attempts, until ctx ends.
 func (p program) followConnections(ctx context.Context, find func() (string, error), v connectionsView, list []connections.Network) error {
+	progress.Stop(ctx)
 	var before []connections.Network
 	if !v.json {
 		if err := p.printConnections(v, list); err != nil {

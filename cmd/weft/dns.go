@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/resolver"
 )
 
@@ -38,6 +39,9 @@ domain, list those that are sent.`,
 			name = p.instanceNamed(c.Context(), *instance)
 		} else {
 			name = p.defaultDNSInstance(c.Context())
+		}
+		if c.Context().Err() != nil { // The name may be a guess.
+			return steps.Interrupted(c.Context())
 		}
 		in, err := datapath.InstanceOf(name)
 		if err != nil {
@@ -112,6 +116,7 @@ func (p program) noteAssumedInstance(name string) {
 
 // checkLookups looks up a name below each domain, and returns a line with the result.
 func checkLookups(ctx context.Context, h hostdns.Host, domains []string, pluginListens bool) (string, error) {
+	defer progress.Begin(ctx, "checking lookups through the host's resolver").End()
 	if !pluginListens {
 		stop := h.ServeProbeNames(ctx)
 		defer stop()
@@ -179,6 +184,7 @@ func changeDomains(list, words []string, remove bool) ([]string, error) {
 
 // sendDomains configures the host's resolver.
 func (p program) sendDomains(ctx context.Context, h hostdns.Host, domains []string) error {
+	defer progress.Begin(ctx, "configuring the host's resolver").End()
 	if !p.superuser {
 		return errors.New("dns: only root may configure the host's resolver; run this as root")
 	}

@@ -7,6 +7,7 @@ import (
 	"math"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/sirupsen/logrus"
@@ -15,9 +16,11 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // doctor implements `weft doctor`.
@@ -29,7 +32,7 @@ fix. It changes nothing. The exit code is 1 if something does not work.`,
 	}
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	clean := c.Flags().Bool("clean", false, "after an uninstall: look only for what weft has left on this host")
-	find := p.socketsFlags(c.Flags())
+	find := p.socketsFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if !p.superuser {
 			return errors.New("doctor: only root sees the plugin and the firewall; run this as root")
@@ -38,7 +41,7 @@ fix. It changes nothing. The exit code is 1 if something does not work.`,
 		if err != nil {
 			return err
 		}
-		d := f.Document()
+		d := documentOf(c.Context(), f)
 		if *clean {
 			d = f.Left(p.leftoverFiles())
 		}
@@ -55,6 +58,12 @@ fix. It changes nothing. The exit code is 1 if something does not work.`,
 	return c
 }
 
+// documentOf runs doctor's checks.
+func documentOf(ctx context.Context, f doctor.Facts) doctor.Document {
+	defer progress.Begin(ctx, "checking the firewall's rules and the networks").End()
+	return f.Document()
+}
+
 // leftoverFiles returns weft's state directories, sockets and resolver settings that exist outside a managed plugin.
 func (p program) leftoverFiles() (list []string) {
 	for _, pattern := range []string{daemon.DefaultState + "*", strings.TrimSuffix(daemon.DefaultSocket, ".sock") + "*.sock"} {
@@ -65,7 +74,7 @@ func (p program) leftoverFiles() (list []string) {
 }
 
 // collectFacts collects what the plugins, the engine and the host report. A failure to reach one of them is
-// recorded as a fact. Only a bad flag is an error.
+// recorded as a fact. Only a bad flag and an interrupt are errors.
 func (p program) collectFacts(ctx context.Context, find func() ([]string, error)) (doctor.Facts, error) {
 	f := doctor.Facts{Version: version, Commit: commit, Now: time.Now(), Roots: p.dataRoots(ctx)}
 	sockets, err := find()
@@ -93,6 +102,26 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		}
 		f.Plugins = append(f.Plugins, x)
 	}
+	var probing sync.WaitGroup
+	probes := doctor.StartProbes(ctx, f.Plugins, probing.Go)
+	p.readEngineFacts(ctx, &f)
+	log := logrus.New()
+	log.SetOutput(io.Discard) // Errors are reported as findings instead of being logged.
+	f.Read(ctx, log, p.root)
+	probing.Wait()
+	f.AddProbes(ctx, probes)
+	for i := range f.Plugins {
+		f.NoteUnread(findNewRouters(ctx, &f.Plugins[i]))
+	}
+	if ctx.Err() != nil { // Each cancelled query would become a finding.
+		return f, steps.Interrupted(ctx)
+	}
+	return f, nil
+}
+
+// readEngineFacts adds what the engine reports, and what is found inside its containers.
+func (p program) readEngineFacts(ctx context.Context, f *doctor.Facts) {
+	defer progress.Begin(ctx, "reading Docker's networks and containers").End()
 	client, err := p.dockerClient()
 	if err == nil {
 		f.Client = client.Client
@@ -101,31 +130,24 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 	if err != nil {
 		f.Silent = err.Error()
 		f.EngineSlow = errors.Is(err, engine.ErrSlow)
-	} else {
-		f.Backend, err = f.Engine.Firewall(ctx)
-		f.NoteUnread(err)
-		f.Drivers, err = f.Engine.Drivers(ctx)
-		f.NoteUnread(err)
-		f.ReadEngineSettings(ctx)
-		f.ProbeDrivers(ctx)
-		f.NoteUnread(f.ReadServices(ctx))
-		f.NoteUnread(f.ReadSwarmTasks(ctx))
-		f.NoteUnread(f.ReadPortMaps(ctx))
-		f.NoteUnread(f.ReadEndpointOptions(ctx))
-		f.NoteUnread(f.ReadLastStarts(ctx))
-		f.NoteUnread(f.ReadContainerFaults(ctx))
-		f.NoteUnread(f.ReadUnpinned(ctx))
-		f.NoteUnread(f.ReadProjects(ctx))
-		f.NoteUnread(f.ReadPortReaders(ctx))
-		f.NoteUnread(f.ProbeGateways(ctx))
+		return
 	}
-	log := logrus.New()
-	log.SetOutput(io.Discard) // Errors are reported as findings instead of being logged.
-	f.Read(ctx, log, p.root)
-	for i := range f.Plugins {
-		f.NoteUnread(findNewRouters(ctx, &f.Plugins[i]))
-	}
-	return f, nil
+	f.Backend, err = f.Engine.Firewall(ctx)
+	f.NoteUnread(err)
+	f.Drivers, err = f.Engine.Drivers(ctx)
+	f.NoteUnread(err)
+	f.ReadEngineSettings(ctx)
+	f.ProbeDrivers(ctx)
+	f.NoteUnread(f.ReadServices(ctx))
+	f.NoteUnread(f.ReadSwarmTasks(ctx))
+	f.NoteUnread(f.ReadPortMaps(ctx))
+	f.NoteUnread(f.ReadEndpointOptions(ctx))
+	f.NoteUnread(f.ReadLastStarts(ctx))
+	f.NoteUnread(f.ReadContainerFaults(ctx))
+	f.NoteUnread(f.ReadUnpinned(ctx))
+	f.NoteUnread(f.ReadProjects(ctx))
+	f.NoteUnread(f.ReadPortReaders(ctx))
+	f.NoteUnread(f.ProbeGateways(ctx))
 }
 
 // policyTexts requests the policies of a plugin's networks, if its status shows any.

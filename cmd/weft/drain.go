@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -28,7 +29,7 @@ containers keep running, and still get what arrives. A container's drain ends wi
 --all drains the containers that run on this host now. Those that start later are announced.`,
 		Example: "  weft drain web && docker stop web\n  weft drain --all",
 	}
-	find := p.socketFlags(c.Flags())
+	find := p.socketFlags(c, c.Flags())
 	all := c.Flags().Bool("all", false, "drain all containers of this host")
 	undo := c.Flags().Bool("undo", false, "announce the containers again")
 	wait := waitFlag(c.Flags(), 5*time.Second, "time for the routers to follow")
@@ -62,6 +63,7 @@ containers keep running, and still get what arrives. A container's drain ends wi
 		if len(list) == 0 {
 			text.WriteString("no container runs on a network with mode=routed\n")
 		} else if !*undo {
+			defer progress.Begin(ctx, "waiting %v for the routers to follow", *wait).End()
 			if !supervise.Sleep(ctx, *wait) {
 				return errors.New("the routes are withdrawn, but routers may not have followed yet; repeat the command")
 			}

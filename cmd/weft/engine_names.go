@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -27,6 +28,9 @@ func (p program) engineNames(ctx context.Context, needed bool) (networks, contai
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, limit))
 	defer cancel()
 	e, err := p.queryEngine(ctx)
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return nil, nil, steps.Interrupted(ctx)
+	}
 	if errors.Is(err, engine.ErrSlow) {
 		if needed {
 			return nil, nil, err

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -37,7 +39,7 @@ The exit code is 0 if the probe is answered and the name resolves, 1 if not, and
 	v6 := c.Flags().BoolP("ipv6", "6", false, "use IPv6 between containers that have both")
 	remote := c.Flags().String("remote", "", "`command` that runs weft on the host that has TO, such as \"ssh root@host2 weft\"")
 	live := c.Flags().Bool("live", false, "send no probe, and wait until a packet between both is dropped, of any protocol")
-	find := p.socketsFlags(c.Flags())
+	find := p.socketsFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		q, err := explain.Parse(words[0], words[1])
 		if err != nil {
@@ -78,6 +80,9 @@ func (p program) runExplain(ctx context.Context, find func() ([]string, error), 
 		return explain.Answer{}, err
 	}
 	a, err = askExplain(ctx, src, q, live, remote)
+	if ctx.Err() != nil && !live { // A cancelled probe looks like a lost one.
+		return a, steps.Interrupted(ctx)
+	}
 	installation := installationWith(src.Hosts, a.AdvisedEndpoint, a.ToAddress, a.FromAddress)
 	a.Do = installation.Adapt(a.Do)
 	a.Differs = installation.Adapt(a.Differs)
@@ -94,6 +99,8 @@ func askExplain(ctx context.Context, src explain.Sources, q explain.Question, li
 		}
 		return a, err
 	case len(remote) > 0:
+		resume := progress.Pause(ctx, "probing from here, and with "+strings.Join(remote, " ")) // ssh may ask for a password.
+		defer resume()
 		return explain.AskBoth(ctx, src, q, explain.By(remote))
 	}
 	return explain.Ask(ctx, src, q)

@@ -22,7 +22,7 @@ with --remove.`,
 		Example: "  weft expose blue 10.168.137.1\n  weft expose blue --remove", Args: argCount(1, 3),
 	}
 	remove := c.Flags().Bool("remove", false, "remove the host's addresses from the network")
-	find := p.socketFlags(c.Flags())
+	find := p.socketFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		if *remove == (len(words) > 1) {
 			return usageErrorf("expose takes an address, or --remove; write weft expose %s 10.168.137.1", words[0])

@@ -12,24 +12,25 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// socketsFlags adds the flags that select plugins. It returns a function that finds the plugins'
+// socketsFlags adds the flags that select plugins to a flag set of c. It returns a function that finds the plugins'
 // sockets once the flags are parsed.
-func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
+func (p program) socketsFlags(c *cobra.Command, fs *pflag.FlagSet) func() ([]string, error) {
 	socket := fs.String("socket", "", "socket of the plugin (default: found automatically)")
 	state := fs.String("state", "", "the plugin's state directory (default: found automatically)")
 	instance := fs.String("instance", "", "which plugin, if there are several: its name in docker plugin ls, or its instance in weft status")
-	return func() ([]string, error) {
-		ctx := context.Background()
+	find := func(ctx context.Context) ([]string, error) {
 		switch {
 		case *socket != "":
 			return p.selectInstance(ctx, []string{*socket}, *instance)
@@ -41,6 +42,14 @@ func (p program) socketsFlags(fs *pflag.FlagSet) func() ([]string, error) {
 			return nil, err
 		}
 		return p.selectInstance(ctx, sockets, *instance)
+	}
+	return func() ([]string, error) {
+		ctx := c.Root().Context() // If c is a group of commands, it has no context of its own.
+		sockets, err := find(ctx)
+		if ctx.Err() != nil { // The search has taken cancelled queries for missing plugins.
+			return nil, steps.Interrupted(ctx)
+		}
+		return sockets, err
 	}
 }
 
@@ -119,16 +128,16 @@ func (p program) instances(ctx context.Context, sockets []string) (names []strin
 }
 
 // socketFlags is socketsFlags for commands that address exactly one plugin.
-func (p program) socketFlags(fs *pflag.FlagSet) func() (string, error) {
-	return p.oneSocket(p.socketsFlags(fs))
+func (p program) socketFlags(c *cobra.Command, fs *pflag.FlagSet) func() (string, error) {
+	return p.oneSocket(c, p.socketsFlags(c, fs))
 }
 
 // oneSocket returns a function that fails if find returns several sockets.
-func (p program) oneSocket(find func() ([]string, error)) func() (string, error) {
+func (p program) oneSocket(c *cobra.Command, find func() ([]string, error)) func() (string, error) {
 	return func() (string, error) {
 		sockets, err := find()
 		if err == nil && len(sockets) > 1 {
-			names, _ := p.instances(context.Background(), sockets) // A slow plugin is listed by its socket.
+			names, _ := p.instances(c.Root().Context(), sockets) // A slow plugin is listed by its socket.
 			err = fmt.Errorf("there are several plugins; choose one with --instance: %s", strings.Join(names, ", "))
 		}
 		if err != nil {

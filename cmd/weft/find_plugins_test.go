@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/internal/engine"
@@ -57,8 +57,10 @@ func TestInstanceReachesPluginOfAnyEngine(t *testing.T) {
 		_, _ = fmt.Fprintf(w, `{"DockerRootDir":%q}`, root)
 	}))
 	p.superuser = true
-	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
-	find := p.socketFlags(flags)
+	c := new(cobra.Command)
+	c.SetContext(t.Context())
+	flags := c.Flags()
+	find := p.socketFlags(c, flags)
 	if err := flags.Set("instance", "lab"); err != nil {
 		t.Fatal(err)
 	}

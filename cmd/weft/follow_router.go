@@ -10,6 +10,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/doctor"
 	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // followRouter implements `weft network follow-router`.
@@ -26,6 +27,7 @@ func (p program) followRouter(find func() (string, error)) *cobra.Command {
 
 // findNewRouters lets a plugin look for new routers on its LANs.
 func findNewRouters(ctx context.Context, x *doctor.Plugin) error {
+	defer progress.Begin(ctx, "looking for new routers on the LANs").End()
 	return x.FindNewRouters(func(network string, offered netip.Addr) (found driver.RouterReport, err error) {
 		err = admin.Post(ctx, x.Socket, admin.PathCheckRouter, daemon.CheckRouterRequest{Network: network, Offered: offered}, &found)
 		return found, err

@@ -27,7 +27,7 @@ func (p program) identity() *cobra.Command {
 		Long: `Print this host's DUID, from which its containers get their MAC addresses and client identifiers
 on DHCP networks. Save the output of --json: with it, another host can replace this one.`,
 	}
-	find := p.oneSocket(preferLocal(p.socketsFlags(c.PersistentFlags())))
+	find := p.oneSocket(c, preferLocal(p.socketsFlags(c, c.PersistentFlags())))
 	asJSON := c.Flags().Bool("json", false, "print JSON, with the DHCP clients of all container names")
 	c.RunE = func(c *cobra.Command, _ []string) error { return p.printIdentity(c.Context(), find, *asJSON) }
 

@@ -193,7 +193,7 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 		return err
 	}
 	p.printNote(fmt.Sprintf("Plugin %s runs version %s (commit %s).\n\n+ weft doctor", plugin.Name, status.Version, status.Commit))
-	report := facts.Document()
+	report := documentOf(ctx, facts)
 	if err := report.Print(p.adviceOut()); err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -18,7 +19,7 @@ func (p program) logs() *cobra.Command {
 	c := &cobra.Command{Use: "logs", Short: "Show the last lines of the plugin's log", Args: argCount(0, 0)}
 	most := c.Flags().UintP("lines", "n", 100, "number of lines, at most 1000")
 	follow := c.Flags().BoolP("follow", "f", false, "wait for new lines")
-	find := p.socketFlags(c.Flags())
+	find := p.socketFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		socket, err := find()
 		if err != nil {
@@ -35,8 +36,8 @@ func (p program) showLogs(ctx context.Context, socket string, most int, follow b
 	for q := (daemon.LogQuery{Most: most}); ; q.Most = 1000 {
 		var a daemon.LogResponse
 		switch err := admin.Post(ctx, socket, admin.PathLogs, q, &a); {
-		case ctx.Err() != nil:
-			return nil //nolint:nilerr // The user interrupted the command.
+		case ctx.Err() != nil && follow:
+			return nil //nolint:nilerr // That is how the user ends the command.
 		case err != nil && last.Started.IsZero():
 			return err
 		case err != nil: // the plugin may be restarting
@@ -51,7 +52,11 @@ func (p program) showLogs(ctx context.Context, socket string, most int, follow b
 				}
 			}
 		}
-		if !follow || !supervise.Sleep(ctx, time.Second) {
+		if !follow {
+			return nil
+		}
+		progress.Stop(ctx)
+		if !supervise.Sleep(ctx, time.Second) {
 			return nil
 		}
 	}

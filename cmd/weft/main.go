@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -22,8 +23,10 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/kernel"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/release"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -84,6 +87,8 @@ type program struct {
 	now       func() time.Time // now replaces time.Now unless it is nil.
 	undoes    *atomic.Bool     // undoes is true if the command must undo its steps after a signal: see allowUndo. It may be nil.
 
+	statusLine *progress.Line // statusLine says what a slow command is doing. It is nil without a terminal.
+
 	// Tests override timeouts with these fields. A zero value selects the default.
 	nameTimeout     time.Duration // nameTimeout limits the lookup of plugin, network and container names.
 	explainTimeouts explain.Timeouts
@@ -113,10 +118,14 @@ func (p program) dockerClient() (docker.Client, error) {
 
 // run runs a command and returns its exit code: 1 if it failed or found a problem, 2 for wrong arguments.
 func run(ctx context.Context, args []string, p program) int {
+	p = p.withStatusLine()
 	p.out, p.err = layout.Wrapping(p.out), layout.Wrapping(p.err)
 	root, started := p.commands(), false //nolint:contextcheck // Subcommands get the context from the root command.
 	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
 		started = true
+		ctx = p.startStatusLine(ctx, c)
+		root.SetContext(ctx)
+		c.SetContext(ctx)
 		return p.enterRootlessDocker(ctx, c, args)
 	}
 	root.SetArgs(args)
@@ -127,6 +136,7 @@ func run(ctx context.Context, args []string, p program) int {
 		root.SetArgs([]string{"help"})
 		root.SetOut(p.err)
 	}
+	defer func() { progress.Stop(ctx) }()
 	cmd, err := root.ExecuteContextC(ctx)
 	switch {
 	case err == nil && len(args) == 0:
@@ -141,7 +151,7 @@ func run(ctx context.Context, args []string, p program) int {
 		return 2
 	}
 	line := strings.NewReplacer("\n\nDid you mean this?\n\t", "; did you mean ", "\n\t", " or ").Replace(strings.TrimSpace(err.Error()))
-	line = p.withPagePaths(p.withNames(ctx, line))
+	line = p.withPagePaths(p.withNames(ctx, withPlainInterrupt(ctx, line)))
 	_, _ = fmt.Fprintf(p.err, "weft: %s\n", terminal.Printable(line))
 	if started && !errors.As(err, new(usageError)) && !errors.As(err, new(explain.QuestionError)) && !errors.As(err, new(settings.InputError)) {
 		return 1
@@ -150,12 +160,45 @@ func run(ctx context.Context, args []string, p program) int {
 	return 2
 }
 
+// withPlainInterrupt replaces the clause of a message that only tells which call a signal has cancelled. The clauses
+// after it stay, because they say what became of the changes.
+func withPlainInterrupt(ctx context.Context, message string) string {
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		return message
+	}
+	var lines []string
+	for line := range strings.SplitSeq(message, "\n") {
+		clauses := strings.Split(line, "; ")
+		for i, clause := range clauses {
+			if strings.Contains(clause, ctx.Err().Error()) || strings.Contains(clause, context.Cause(ctx).Error()) {
+				clauses[i] = steps.Interrupted(ctx).Error()
+			}
+		}
+		lines = append(lines, strings.Join(clauses, "; "))
+	}
+	return strings.Join(slices.Compact(lines), "\n")
+}
+
 // These are the groups of commands in the help.
 const (
 	groupLook   = "look"
 	groupChange = "change"
 	groupRun    = "run"
 )
+
+// topCommand returns the command below the root that c is, or belongs to.
+func topCommand(c *cobra.Command) *cobra.Command {
+	for c.HasParent() && c.Parent().HasParent() {
+		c = c.Parent()
+	}
+	return c
+}
+
+// inspectsOrManages reports whether a command works on the host, unlike serve, help and completion.
+func inspectsOrManages(c *cobra.Command) bool {
+	group := topCommand(c).GroupID
+	return group == groupLook || group == groupChange
+}
 
 // commands returns the tree of commands.
 func (p program) commands() *cobra.Command {

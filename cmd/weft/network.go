@@ -32,7 +32,7 @@ func (p program) network() *cobra.Command {
 		}
 		return nil
 	}
-	find = p.socketFlags(c.PersistentFlags())
+	find = p.socketFlags(c, c.PersistentFlags())
 	return c
 }
 

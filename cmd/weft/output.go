@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"unicode"
 	"unicode/utf16"
@@ -42,7 +43,7 @@ func (p program) onTerminal() bool { return isTerminal(p.dataOut()) }
 
 // isTerminal reports whether a standard stream is a terminal.
 func isTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
+	f, ok := stream.(interface{ Stat() (fs.FileInfo, error) })
 	if !ok {
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -20,7 +21,7 @@ The exit code is 0 if TO answers, 1 if not, and 2 if the arguments are wrong. If
 	count := c.Flags().UintP("count", "c", 3, "number of probes for each layer, at most 100")
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	v6 := c.Flags().BoolP("ipv6", "6", false, "use IPv6 between containers that have both")
-	find := p.socketsFlags(c.Flags())
+	find := p.socketsFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		q, err := explain.Parse(words[0], words[1])
 		if err != nil {
@@ -32,6 +33,9 @@ The exit code is 0 if TO answers, 1 if not, and 2 if the arguments are wrong. If
 			return err
 		}
 		list, err := explain.Ping(c.Context(), src, q, min(max(*count, 1), 100))
+		if c.Context().Err() != nil { // A cancelled probe looks like a lost one.
+			return steps.Interrupted(c.Context())
+		}
 		if err != nil {
 			return err
 		}

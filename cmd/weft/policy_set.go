@@ -33,7 +33,7 @@ type policyChange struct {
 }
 
 func (p program) setPolicy(ctx context.Context, find func() (string, error), word, file string, dryRun bool) error {
-	written, err := p.readPolicy(file)
+	written, err := p.readPolicy(ctx, file)
 	if err != nil {
 		return err
 	}
@@ -208,8 +208,8 @@ func (c policyChange) egressPolicyNote(verb string) string {
 }
 
 // readPolicy returns the policy in a file, or an error if it is invalid.
-func (p program) readPolicy(file string) (policy.Policy, error) {
-	data, name, err := p.readInput(file, maxPolicyFileSize)
+func (p program) readPolicy(ctx context.Context, file string) (policy.Policy, error) {
+	data, name, err := p.readInput(ctx, file, maxPolicyFileSize)
 	if err != nil {
 		return policy.Policy{}, err
 	}
@@ -221,17 +221,17 @@ func (p program) readPolicy(file string) (policy.Policy, error) {
 }
 
 // readInput reads a file, or the standard input for "-", of at most limit bytes. name is what messages call it.
-func (p program) readInput(file string, limit int64) (data []byte, name string, err error) {
-	from, name := p.in, "standard input"
-	if file != "-" {
-		f, err := os.Open(file)
-		if err != nil {
-			return nil, file, usageError{err}
-		}
-		defer func() { _ = f.Close() }()
-		from, name = f, file
+func (p program) readInput(ctx context.Context, file string, limit int64) (data []byte, name string, err error) {
+	if file == "-" {
+		name = "standard input"
+		data, err = p.readStdin(ctx, limit)
+	} else {
+		name = file
+		data, err = readUntilInterrupt(ctx, func() ([]byte, error) { return readFileArgument(file, limit) })
 	}
-	data, err = input.ReadAll(from, limit)
+	if errors.As(err, new(usageError)) {
+		return nil, name, err
+	}
 	if errors.Is(err, input.TooLargeError{Limit: limit}) {
 		return nil, name, usageErrorf("%s: %v", name, err)
 	}
@@ -239,4 +239,14 @@ func (p program) readInput(file string, limit int64) (data []byte, name string, 
 		return nil, name, fmt.Errorf("%s: %w", name, err)
 	}
 	return data, name, nil
+}
+
+// readFileArgument reads a file of at most limit bytes. If it cannot be opened, the argument is wrong.
+func readFileArgument(file string, limit int64) ([]byte, error) {
+	f, err := os.Open(file)
+	if err != nil {
+		return nil, usageError{err}
+	}
+	defer func() { _ = f.Close() }()
+	return input.ReadAll(f, limit)
 }

@@ -85,7 +85,7 @@ func (p program) recordedTraffic(ctx context.Context, find func() (string, error
 	}
 	var others []connections.Network
 	for _, file := range files {
-		data, name, err := p.readInput(file, suggest.MaxListSize)
+		data, name, err := p.readInput(ctx, file, suggest.MaxListSize)
 		if err != nil {
 			return n, t, err
 		}

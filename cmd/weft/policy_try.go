@@ -32,7 +32,7 @@ of them works now.
 }
 
 func (p program) tryPolicy(ctx context.Context, find func() (string, error), word, file string, lists []string) error {
-	written, err := p.readPolicy(file)
+	written, err := p.readPolicy(ctx, file)
 	if err != nil {
 		return err
 	}

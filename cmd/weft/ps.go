@@ -31,7 +31,7 @@ Before Docker 29, a note on standard error names the containers that can lose th
 	all := c.Flags().BoolP("all", "a", false, "also list stopped containers")
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	output := c.Flags().StringP("output", "o", "", "wide (all columns, as in a pipe) or json")
-	find := p.socketsFlags(c.Flags())
+	find := p.socketsFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		width := layout.Width(p.out)
 		switch input.Keyword(*output) {

@@ -32,7 +32,7 @@ If the plugin learns the names of containers (from Docker 29 on, or after weft i
 back whenever a container with this name starts on the network. Otherwise they end when the container stops.`,
 		Example: "  weft publish web 8080:80\n  weft publish web 53:53/udp 127.0.0.1:9000-9009:9000-9009",
 	}
-	find := p.socketFlags(c.Flags())
+	find := p.socketFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		container, a, err := p.publishPorts(c.Context(), find, words)
 		if err != nil {
@@ -97,7 +97,7 @@ func (p program) unpublish() *cobra.Command {
 published. The container may be stopped or removed. Ports of docker run -p are part of the container, and stay.`,
 		Example: "  weft unpublish web 8080\n  weft unpublish web 53/udp 127.0.0.1:9000-9009",
 	}
-	find := p.socketFlags(c.Flags())
+	find := p.socketFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		ctx := c.Context()
 		if _, err := publish.ParseSelectors(words[1:]); err != nil {

@@ -24,7 +24,7 @@ func (p program) secret() *cobra.Command {
 	step := func(name, short string) *cobra.Command {
 		c := &cobra.Command{Use: name, Short: short + "; the password is read from standard input", Args: argCount(0, 0)}
 		c.RunE = func(c *cobra.Command, _ []string) error {
-			data, err := input.ReadAll(p.in, maxPasswordFileSize)
+			data, err := p.readStdin(c.Context(), maxPasswordFileSize)
 			if err != nil {
 				return fmt.Errorf("read the password: %w", err)
 			}
@@ -49,7 +49,7 @@ func (p program) secret() *cobra.Command {
 		step(overlay.SecretUse, "Second step: send with the new password"),
 		step(overlay.SecretRemove, "Third step: refuse the old password"),
 		prune)
-	find = p.socketFlags(c.PersistentFlags())
+	find = p.socketFlags(c, c.PersistentFlags())
 	return c
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -40,7 +41,7 @@ func (p program) status() *cobra.Command {
 	c.Flags().StringVarP(&v.output, "output", "o", "", "wide (all tables and columns), json or yaml")
 	c.Flags().StringArrayVarP(&v.filters, "filter", "f", nil, "only what matches KEY=VALUE: "+strings.Join(hoststatus.Filters, ", "))
 	watch := c.Flags().BoolP("watch", "w", false, "print again every two seconds")
-	find := p.socketsFlags(c.Flags())
+	find := p.socketsFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		v.output = input.Keyword(v.output)
 		if !slices.Contains([]string{"", "wide", "json", "yaml"}, v.output) {
@@ -59,6 +60,7 @@ func (p program) status() *cobra.Command {
 		}
 		err = p.showStatus(c.Context(), sockets, v)
 		for *watch && c.Context().Err() == nil {
+			progress.Stop(c.Context())
 			if !supervise.Sleep(c.Context(), 2*time.Second) {
 				return nil
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/doctor"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
 // support implements `weft support`.
@@ -24,7 +25,7 @@ log lines of the plugin, Docker's networks and containers by name, and this host
 routes and nftables of weft. It has no passwords and no keys.`,
 	}
 	mask := c.Flags().Bool("mask", false, "replace MAC addresses and public addresses")
-	find := p.socketsFlags(c.Flags())
+	find := p.socketsFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		now := time.Now()
 		dir := "weft-support-" + now.UTC().Format("20060102-150405")
@@ -60,7 +61,7 @@ func (p program) supportFiles(ctx context.Context, find func() ([]string, error)
 		return nil, err
 	}
 	var text strings.Builder
-	d := f.Document()
+	d := documentOf(ctx, f)
 	if err := d.Print(&text); err != nil {
 		return nil, err
 	}
@@ -91,5 +92,9 @@ func (p program) supportFiles(ctx context.Context, find func() ([]string, error)
 		}
 		files = append(files, doctor.File{Name: name + "log.txt", Text: []byte(text.String())})
 	}
-	return append(files, f.Shown(ctx)...), nil
+	files = append(files, f.Shown(ctx)...)
+	if ctx.Err() != nil {
+		return nil, steps.Interrupted(ctx)
+	}
+	return files, nil
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/testutil/terminaltest"
 	"github.com/weftnet/weft/ipam/leases"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
@@ -58,7 +59,7 @@ func runOnTerminal(t *testing.T, p program, width int, args ...string) (code int
 	if err := tty.Close(); err != nil {
 		t.Fatal(err)
 	}
-	return code, strings.ReplaceAll(string(<-screen), "\r\n", "\n")
+	return code, strings.ReplaceAll(terminaltest.WithoutStatusLines(string(<-screen)), "\r\n", "\n")
 }
 
 // homeLab is a host with 25 containers on 6 networks, one of which is cut off.

@@ -10,6 +10,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/daemon/selftest"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 )
@@ -28,7 +29,7 @@ The exit code is 0 if everything answers, 1 if not, and 2 if the arguments are w
 		Example: "  weft test\n  weft test blue --wait 20s",
 	}
 	wait := waitFlag(c.Flags(), 0, "how long to wait for the endpoints of other hosts before pinging, at most 1m")
-	find := p.socketFlags(c.Flags())
+	find := p.socketFlags(c, c.Flags())
 	c.RunE = func(c *cobra.Command, words []string) error {
 		if *wait < 0 || *wait > time.Minute {
 			return usageErrorf("--wait %v: write 0s to 1m", *wait)
@@ -53,6 +54,9 @@ The exit code is 0 if everything answers, 1 if not, and 2 if the arguments are w
 			}
 		}
 		tried, ok := explain.Try(c.Context(), ask, ids, *wait)
+		if c.Context().Err() != nil {
+			return steps.Interrupted(c.Context())
+		}
 		rows := [][]string{{"NETWORK", "TO", "ADDRESS", "SIZE", "ANSWER"}}
 		for i, list := range tried {
 			for _, r := range list {

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel"
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // uninstall implements `weft uninstall`.
@@ -62,6 +63,7 @@ type otherInstancesError struct{ error }
 // uninstallInstance removes everything that an instance has in the kernel. It needs no plugin, and fails if one
 // is running.
 func (p program) uninstallInstance(ctx context.Context, name string) error {
+	defer progress.Begin(ctx, "removing interfaces and firewall rules").End()
 	log := logrus.New()
 	log.SetOutput(p.err)
 	lock, err := kernel.Acquire(ctx, log, name, "weft uninstall")

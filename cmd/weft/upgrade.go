@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -86,6 +87,7 @@ type startStatus struct{ Phase, Error, Version, Commit string }
 // await polls the status until the plugin serves or has failed. It also waits for the cluster's key, which the next
 // command may need, but a plugin that still lacks it has not failed.
 func (s *startStatus) await(ctx context.Context, socket string) error {
+	defer progress.Begin(ctx, "waiting for the plugin to start").End()
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/sirupsen/logrus"
 
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -211,6 +212,7 @@ func Post(ctx context.Context, socket, path string, v, into any) error {
 }
 
 func roundTrip(ctx context.Context, socket, method, path string, send io.Reader, into any) error {
+	defer progress.WaitFor(ctx, "the plugin").End()
 	transport := &http.Transport{
 		DisableKeepAlives: true,
 		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, socket) },

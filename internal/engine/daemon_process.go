@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ func respondingProcess(ctx context.Context, socket string) (int, error) {
 		return 0, err
 	}
 	defer func() { _ = conn.Close() }()
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // Closing ends the read below.
+	defer stop()
 	if err := conn.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
 		return 0, err
 	}
@@ -35,7 +38,7 @@ func respondingProcess(ctx context.Context, socket string) (int, error) {
 	control := make([]byte, syscall.CmsgSpace(syscall.SizeofUcred))
 	_, size, _, _, err := conn.(*net.UnixConn).ReadMsgUnix(make([]byte, 4096), control)
 	if err != nil {
-		return 0, explainTimeout(err)
+		return 0, explainTimeout(cmp.Or(ctx.Err(), err))
 	}
 	messages, err := syscall.ParseSocketControlMessage(control[:size])
 	if err != nil {

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/weftnet/weft/internal/progress"
 )
 
 const (
@@ -207,6 +209,7 @@ func getList[T any](ctx context.Context, e *Engine, path string) (list []T, err 
 
 // read sends a GET request and passes the response to decode. body limits its size.
 func (e *Engine) read(ctx context.Context, path string, decode func(d *json.Decoder, body *io.LimitedReader) error) error {
+	defer progress.WaitFor(ctx, "Docker").End()
 	if e.timedOut.Load() { // A command with a query for each container must not wait as long for each.
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, headerTimeout)

@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // maxChangeSize limits the response to one change.
@@ -177,6 +179,7 @@ func (m *Managed) decode(ctx context.Context, path string, into any) error {
 
 // call returns the body of a response, or the engine's error message as an error.
 func call(ctx context.Context, client *http.Client, method, path string, body []byte) ([]byte, error) {
+	defer progress.WaitFor(ctx, "Docker").End()
 	req, err := http.NewRequestWithContext(ctx, method, "http://docker"+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, fmt.Errorf("query the engine for %s: %w", path, err)

@@ -103,6 +103,8 @@ func (h *host) findings() []health.Finding {
 	log.SetOutput(io.Discard)
 	f := Facts{Version: "1.0", Now: time.Now(), Plugins: []Plugin{h.plugin}, Engine: &h.engine, Drivers: map[string]string{"id1": "weft:latest"}}
 	f.Read(h.t.Context(), log, h.root)
+	inThisNamespace := func(probe func()) { probe() }
+	f.AddProbes(h.t.Context(), StartProbes(h.t.Context(), f.Plugins, inThisNamespace))
 	f.Host.Lacks, f.Host.ClockFree = nil, h.free
 	f.Host.BridgeFilter = false // ignore whether the test machine has loaded br_netfilter
 	if !h.resources {

@@ -23,6 +23,7 @@ import (
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/logs"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/resolver"
 )
 
@@ -154,6 +155,7 @@ func (f *Facts) NoteUnread(err error) {
 
 // Read adds the host's facts. root replaces "/" in tests.
 func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
+	defer progress.Begin(ctx, "reading the host's links and firewall").End()
 	root = filepath.Join("/", root)
 	var err error
 	f.Host, err = hostinfo.Read(ctx, log, filepath.Join(root, "sys"))
@@ -185,20 +187,6 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 		p.Files, err = hostinfo.Process(p.Socket)
 		f.NoteUnread(err)
 		p.MissingFiles = f.missingStateFiles(*p, root)
-		p.GossipPorts = hostinfo.ProbeTCP(ctx, p.unreachableGossipAddrs())
-		p.Servers, err = findDHCPServers(ctx, p.Host)
-		f.NoteUnread(err)
-		p.outdated, err = f.readOutdatedAttachments(ctx, *p)
-		f.NoteUnread(err)
-		want := 0
-		for _, o := range p.Cluster.Peers {
-			most, _ := tunnelPacketSize(p.Host, o)
-			want = max(want, most)
-		}
-		if want > 0 {
-			p.Paths, err = hostinfo.Paths(ctx, peerAddrs(p.Host), want)
-			f.NoteUnread(err)
-		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -19,8 +20,11 @@ type gatewayProbe struct {
 	verdict   macfilter.Verdict
 }
 
-// ProbeGateways lets one container of each LAN network send ARP requests for its gateway.
+// ProbeGateways lets one container of each LAN network send ARP requests for its gateway. Networks take turns, because
+// VLANs share a switch port and its limit for ARP.
 func (f *Facts) ProbeGateways(ctx context.Context) error {
+	step := progress.Begin(ctx, "probing the gateways")
+	defer step.End()
 	f.gatewayProbes = map[string]gatewayProbe{}
 	var errs []error
 	for _, p := range f.Plugins {
@@ -29,6 +33,7 @@ func (f *Facts) ProbeGateways(ctx context.Context) error {
 			if !ok {
 				continue
 			}
+			step.Update("probing the gateway of %s", c.Name)
 			probe := gatewayProbe{container: c.Name, path: path}
 			pid, err := f.Engine.Process(ctx, c.ID)
 			if err == nil && pid != 0 {

@@ -10,6 +10,8 @@ import (
 	"os/exec"
 	"strings"
 	"time"
+
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // File is a file of a report for `weft support`.
@@ -37,7 +39,10 @@ func (f Facts) Shown(ctx context.Context) (list []File) {
 	for _, t := range f.Host.Tables {
 		all = append(all, struct{ file, command string }{"nft-" + strings.ReplaceAll(t, " ", "-") + ".txt", "nft list table " + t})
 	}
-	for _, c := range all {
+	step := progress.Begin(ctx, "reading the host's network")
+	defer step.End()
+	for i, c := range all {
+		step.Update("[%d/%d] %s", i+1, len(all), c.command)
 		words := strings.Fields(c.command)
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 		out, err := exec.CommandContext(ctx, words[0], words[1:]...).CombinedOutput()

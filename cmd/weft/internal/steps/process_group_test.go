@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"sync"
 	"testing"
 	"time"
 
@@ -70,6 +71,20 @@ func TestProgramsChildEndsWhenCallerIsKilled(t *testing.T) {
 		return func() {
 			_ = caller.Process.Kill()
 			_ = caller.Wait()
+		}
+	})
+}
+
+func TestInterruptEndsChildOfQuery(t *testing.T) {
+	checkChildEnds(t, func(pipe *os.File) func() {
+		ctx, interrupt := context.WithCancel(t.Context())
+		var query sync.WaitGroup
+		query.Go(func() {
+			_, _ = Program{Name: "sh", Inherited: []*os.File{pipe}}.Output(ctx, "-c", "(echo >&3; exec sleep 3600) & wait")
+		})
+		return func() {
+			interrupt()
+			query.Wait()
 		}
 	})
 }

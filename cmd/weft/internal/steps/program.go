@@ -2,6 +2,7 @@ package steps
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,6 +67,9 @@ func (p Program) Outputs(ctx context.Context, args ...string) ([]byte, string, e
 		}
 		defer kill()
 		c.SysProcAttr.Pgid = group
+	}
+	c.Cancel = func() error { // A child, such as Compose, would keep the output open.
+		return syscall.Kill(-cmp.Or(c.SysProcAttr.Pgid, c.Process.Pid), syscall.SIGKILL)
 	}
 	c.WaitDelay = time.Second
 	out, err := c.Output()

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -46,7 +47,7 @@ func (r Runner) Run(ctx context.Context, list ...Step) error {
 		if ctx.Err() != nil {
 			return r.rollBack(ctx, list[:i], Interrupted(ctx))
 		}
-		if err := r.run(ctx, s); err != nil {
+		if err := r.run(ctx, s, position(list, i)); err != nil {
 			return r.rollBack(ctx, list[:i], err)
 		}
 	}
@@ -61,12 +62,31 @@ func Interrupted(ctx context.Context) error {
 	return fmt.Errorf("interrupted: %w", context.Cause(ctx))
 }
 
-func (r Runner) run(ctx context.Context, s Step) error {
+// position returns the place of a step among those that are shown, such as "[2/5] ", or "" if there is only one.
+func position(list []Step, at int) string {
+	place, shown := 0, 0
+	for i, s := range list {
+		if s.Line != "" {
+			shown++
+		}
+		if i == at {
+			place = shown
+		}
+	}
+	if shown < 2 {
+		return ""
+	}
+	return fmt.Sprintf("[%d/%d] ", place, shown)
+}
+
+// run runs one step. Meanwhile, the status line has prefix and the step's command.
+func (r Runner) run(ctx context.Context, s Step, prefix string) error {
 	if !r.DryRun && s.Skip != nil && s.Skip(ctx) {
 		return nil
 	}
 	if s.Line != "" {
 		r.print("+ " + s.Line)
+		defer progress.Begin(ctx, "%s%s", prefix, s.Line).End()
 	}
 	if r.DryRun {
 		return nil
@@ -92,9 +112,9 @@ func (r Runner) rollBack(ctx context.Context, completed []Step, cause error) err
 		r.print("Undoing the steps above:")
 		cause = undoneError{cause}
 	}
-	for _, s := range undo {
+	for i, s := range undo {
 		undoCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
-		err := r.run(undoCtx, s)
+		err := r.run(undoCtx, s, "undoing: "+position(undo, i))
 		cancel()
 		if err != nil {
 			cause = fmt.Errorf("%w; undoing failed too: %w", cause, err)

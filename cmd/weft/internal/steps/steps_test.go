@@ -6,6 +6,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // journal records the steps that ran with a live context.
@@ -93,4 +97,26 @@ func TestNestedRollbackIsAnnouncedOnce(t *testing.T) {
 	if err == nil || !strings.HasSuffix(out.String(), "Undoing the steps above:\n+ unset\n+ remove\n") {
 		t.Errorf("printed %q, error %v", &out, err)
 	}
+}
+
+func TestStatusLineCountsShownStepsAndTheirUndoing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var screen strings.Builder
+		line := progress.Line{Terminal: &screen, Columns: func() int { return 80 }}
+		ctx := line.Start(t.Context(), "weft x")
+		slow := func(name string, err error) Step {
+			return Step{Line: name, Do: func(context.Context) error {
+				synctest.Sleep(time.Second)
+				return err
+			}}
+		}
+		unseen := Check(func(context.Context) error { return nil })
+		_ = Runner{Out: line.Guard(&screen)}.Run(ctx, slow("create", nil).UndoneBy(slow("remove", nil)), unseen, slow("enable", errors.New("refused")))
+		progress.Stop(ctx)
+		for _, want := range []string{"weft x: [1/2] create (1 s)", "weft x: [2/2] enable (1 s)", "weft x: undoing: remove (1 s)"} {
+			if !strings.Contains(screen.String(), want) {
+				t.Errorf("%q lacks %q", screen.String(), want)
+			}
+		}
+	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -25,6 +26,7 @@ func Live(ctx context.Context, src Sources, q Question) (a Answer, dropped bool,
 		return a, false, errors.New(c.Trace)
 	}
 	passing := map[nettrace.Connection]bool{} // the connections that the policy of another host allows
+	defer progress.Begin(ctx, "waiting for a dropped packet; Ctrl-C ends that").End()
 	for ; ctx.Err() == nil; supervise.Sleep(ctx, tracePollInterval) {
 		for at, t := range tracers {
 			seen, err := t.Seen()

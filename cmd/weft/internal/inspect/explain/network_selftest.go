@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon/selftest"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -27,7 +28,13 @@ type networkTrial struct {
 // the size in bytes and the result. ok is false if a reply is missing.
 func Try(ctx context.Context, call func(req selftest.Request, into any) error, networks []string, wait time.Duration) (rows [][][]string, ok bool) {
 	list := make([]networkTrial, len(networks))
+	step := progress.Begin(ctx, "creating the endpoints")
+	defer step.End()
 	for i, n := range networks {
+		if ctx.Err() != nil {
+			break
+		}
+		step.Update("[%d/%d] creating an endpoint", i+1, len(list))
 		t := &list[i]
 		t.network, t.ok = n, true
 		if err := call(selftest.Request{Network: n}, &t.trial); err != nil {
@@ -36,12 +43,16 @@ func Try(ctx context.Context, call func(req selftest.Request, into any) error, n
 			t.failed(err)
 		}
 	}
+	step.Update("waiting %v for the endpoints of other hosts", wait)
 	supervise.Sleep(ctx, wait)
 	ok = true
 	for i := range list {
+		step.Update("[%d/%d] pinging from an endpoint", i+1, len(list))
 		t := &list[i]
 		if t.ns != nil {
-			t.pingAll(ctx, call)
+			if ctx.Err() == nil {
+				t.pingAll(ctx, call)
+			}
 			t.ns.Close()
 		}
 		if t.trial.Endpoint != "" {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -106,7 +107,10 @@ func onLink(l nettrace.Link, a netip.Addr) bool {
 // layer sends the probes of one layer, one after the other.
 func (c *collector) layer(ctx context.Context, name string, at *nettrace.Namespace, from, to string, b nettrace.Probe, count uint) (Layer, error) {
 	l := Layer{Name: name, From: from, To: to}
-	for range count {
+	step := progress.Begin(ctx, "probing %s", to)
+	defer step.End()
+	for i := range count {
+		step.Update("[%d/%d] probing %s from %s", i+1, count, to, from)
 		port, err := at.Port()
 		if err != nil {
 			return l, err

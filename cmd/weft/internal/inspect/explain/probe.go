@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/internal/allowlist"
+	"github.com/weftnet/weft/internal/progress"
 )
 
 const (
@@ -21,6 +22,7 @@ const (
 
 // probe sends the probe and traces it in each namespace that it may pass.
 func (c *collector) probe(ctx context.Context) error {
+	defer progress.Begin(ctx, "probing %s", c.target()).End()
 	b := nettrace.Probe{Proto: "icmp", From: c.From.Addr, To: c.To.Addr, At: c.Port, Translated: c.To.Kind == ThisHost, Outside: c.To.Kind == Address}
 	wait := pingTimeout
 	if c.Port != 0 {
@@ -42,12 +44,12 @@ func (c *collector) probe(ctx context.Context) error {
 	c.Probe = b
 	tracers := c.trace(b)
 	defer closeAll(tracers)
-	ctx, stop := context.WithTimeout(ctx, cmp.Or(c.timeouts.Probe, wait))
+	limited, stop := context.WithTimeout(ctx, cmp.Or(c.timeouts.Probe, wait))
 	defer stop()
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		c.Outcome, _, err = c.from.Send(ctx, b)
+		c.Outcome, _, err = c.from.Send(limited, b)
 		done <- err
 	}()
 	for ended := false; ; {
@@ -64,7 +66,7 @@ func (c *collector) probe(ctx context.Context) error {
 		case ended && (err != nil || c.Outcome != nettrace.Answered):
 			return err
 		case ended:
-			return c.probeMTU(context.WithoutCancel(ctx), b)
+			return c.probeMTU(ctx, b)
 		case dropped: // a rule dropped the packet, so no reply will come
 			stop()
 		case len(tracers) == 0:

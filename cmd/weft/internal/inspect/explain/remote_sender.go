@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -24,6 +25,7 @@ func (f *Facts) watchTime() time.Duration { return cmp.Or(f.timeouts.Watch, watc
 // watch replaces the probe if the sender is on another host. It traces that sender's packets until the receiver
 // replies or a packet is dropped.
 func (c *collector) watch(ctx context.Context) error {
+	defer progress.Begin(ctx, "waiting for packets from %s", c.From.Addr).End()
 	behind, _ := c.publishedTarget()
 	tracers := c.trace(nettrace.Probe{Any: true, From: c.From.Addr, To: c.To.Addr, At: c.Port, Behind: behind})
 	defer closeAll(tracers)

@@ -18,6 +18,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // ProbeInterval is the pause before each round of probes.
@@ -173,6 +174,7 @@ func runProbes(ctx context.Context, probes []Probe, members []member) []error {
 
 // await repeats the probes until all pass.
 func (sc Scope) await(ctx context.Context, probes []Probe) (healthPending bool, err error) {
+	defer progress.Begin(ctx, "waiting up to %v for names, ports and health checks", sc.Wait).End()
 	deadline := time.Now().Add(sc.Wait)
 	for {
 		select {

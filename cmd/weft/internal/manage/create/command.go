@@ -18,6 +18,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -201,6 +202,7 @@ func (c Command) createOverlay(ctx context.Context, r Request) error {
 
 // awaitSurvey asks until a host has the network, all hosts have answered, or the time is over.
 func (c Command) awaitSurvey(ctx context.Context, n network) (cluster.Survey, error) {
+	defer progress.Begin(ctx, "asking the other hosts about the network").End()
 	vni, err := n.vni()
 	if err != nil {
 		return cluster.Survey{}, err
@@ -211,7 +213,7 @@ func (c Command) awaitSurvey(ctx context.Context, n network) (cluster.Survey, er
 			return s, err
 		}
 		if !supervise.Sleep(ctx, surveyPause) {
-			return s, fmt.Errorf("interrupted: %w", context.Cause(ctx))
+			return s, steps.Interrupted(ctx)
 		}
 	}
 }

@@ -7,11 +7,13 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // ProbeDHCP asks the DHCP servers on a link for an offer, and takes no lease. It needs root. ownMACs means that
 // containers will have their own MAC addresses, and so get leases behind DHCP snooping too.
 func ProbeDHCP(ctx context.Context, link string, ownMACs bool) error {
+	defer progress.Begin(ctx, "asking for a DHCP server on %s", link).End()
 	// The identity is fixed, so that repeated probes hold at most one of the server's addresses.
 	identity := dhcp.Identity{MAC: [6]byte{0x02, 'w', 'e', 'f', 't', 0}, ByMAC: true, DUID: dhcp.DUID([16]byte{}), Probe: ownMACs}
 	var client dhcp.Client

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -56,6 +57,7 @@ func (r *Recovery) Round(ctx context.Context, all []engine.Container, last bool)
 
 // Await repeats rounds until all dependents run, or the wait has expired. It serves a caller without checks of its own.
 func (r *Recovery) Await(ctx context.Context, interval, wait time.Duration) {
+	defer progress.Begin(ctx, "waiting for the containers that need the moved ones").End()
 	deadline := time.Now().Add(wait)
 	for len(r.Others) > 0 && supervise.Sleep(ctx, interval) {
 		all, err := r.Docker.ListContainers(ctx)

@@ -26,7 +26,7 @@ func LockPlugin(ctx context.Context, plugin *engine.Managed) (safefile.Lock, err
 	case err != nil:
 		return lock, err
 	}
-	if err := plugin.Reload(context.WithoutCancel(ctx)); err != nil { // The caller reports an interrupt.
+	if err := plugin.Reload(ctx); err != nil {
 		lock.Unlock()
 		return safefile.Lock{}, err
 	}

@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/safefile"
 )
 
@@ -11,6 +12,7 @@ import (
 //
 // Upstream: Docker 29.6.0: daemon/pkg/plugin/manager_linux.go, upgradePlugin.
 func (c Client) Sync(ctx context.Context) error {
+	defer progress.Begin(ctx, "writing Docker's changes to the disk").End()
 	info, err := c.Info(context.WithoutCancel(ctx))
 	if err != nil {
 		return err

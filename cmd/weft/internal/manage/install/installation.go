@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/safefile"
 )
 
@@ -68,7 +69,10 @@ func (in Installation) create(ctx context.Context, first []steps.Step) error {
 		return err
 	}
 	// After a power cut, a repeated command needs the bundle, and an enabled plugin needs its files.
-	syncBundle := steps.Check(func(context.Context) error { return safefile.SyncFileSystem(in.Bundle) })
+	syncBundle := steps.Check(func(ctx context.Context) error {
+		defer progress.Begin(ctx, "writing the bundle to the disk").End()
+		return safefile.SyncFileSystem(in.Bundle)
+	})
 	syncPlugin := steps.Check(in.Host.Docker.Sync)
 	_, err = in.applyAfter(ctx, planned, append(first, syncBundle, createStep(in.Host.Docker, in.Name, in.Bundle), syncPlugin))
 	return err

@@ -24,6 +24,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/safefile"
 )
 
@@ -89,6 +90,7 @@ type Plan struct {
 
 // NewPlan reads a project and its containers. It changes nothing, but locks the project until [Plan.Close].
 func NewPlan(ctx context.Context, o Options) (*Plan, error) {
+	defer progress.Begin(ctx, "reading the project, and testing what works now").End()
 	files, err := findFiles(o)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -24,6 +25,7 @@ const (
 // awaitMembers waits until the probes pass. All members start at once, so a program may end because its database is not
 // ready yet. Such members are started again once the others are healthy, and once more when the wait has expired.
 func (p *Plan) awaitMembers(ctx context.Context, runner steps.Runner, n network) (healthPending bool, err error) {
+	defer progress.Begin(ctx, "waiting for the containers to answer as before").End()
 	tries := restartTries{limit: len(p.move.Members)}
 	deadline := time.Now().Add(p.options.Wait)
 	passed := 0

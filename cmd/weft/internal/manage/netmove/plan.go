@@ -15,6 +15,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/safefile"
 )
 
@@ -57,6 +58,7 @@ type Plan struct {
 
 // NewPlan reads a network and its containers. It changes nothing, but keeps other moves out until [Plan.Close].
 func NewPlan(ctx context.Context, o Options) (*Plan, error) {
+	defer progress.Begin(ctx, "reading the network, and testing what works now").End()
 	info, err := o.Docker.Info(ctx)
 	if err != nil {
 		return nil, err

@@ -27,7 +27,7 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 // runJob finishes a job that has begun, even after Ctrl-C. A rollback would take longer, and might change the address.
 func (p *Plan) runJob(ctx context.Context, runner steps.Runner, j *job) error {
 	if ctx.Err() != nil {
-		return fmt.Errorf("interrupted: %w", context.Cause(ctx))
+		return steps.Interrupted(ctx)
 	}
 	ctx = context.WithoutCancel(ctx)
 	change, finish := p.steps(j)

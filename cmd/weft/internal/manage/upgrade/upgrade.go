@@ -22,6 +22,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/pluginfiles"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/safefile"
 )
 
@@ -34,12 +35,18 @@ const (
 // checkTimeout is how long a plugin has to show that it serves, if the last upgrade was not finished.
 const checkTimeout = 15 * time.Second
 
-var errInterrupted = errors.New("interrupted")
+var (
+	errInterrupted = errors.New("interrupted")
+	errUnchanged   = fmt.Errorf("%w; nothing is changed", errInterrupted)
+)
 
 // Run upgrades the plugin to the bundle in dir and enables it. works waits until the plugin serves. If works or another
 // step fails, or if ctx ends, Run rolls back to the earlier version. say prints lines for the user.
 func Run(ctx context.Context, plugin *engine.Managed, dir string, works func(context.Context) error, say func(string)) error {
 	lock, err := docker.LockPlugin(ctx, plugin)
+	if err != nil && ctx.Err() != nil {
+		return errUnchanged
+	}
 	if err != nil {
 		return err
 	}
@@ -49,6 +56,8 @@ func Run(ctx context.Context, plugin *engine.Managed, dir string, works func(con
 
 // RunLocked is [Run] for a caller that holds the plugin's lock.
 func RunLocked(ctx context.Context, plugin *engine.Managed, dir string, works func(context.Context) error, say func(string)) error {
+	step := progress.Begin(ctx, "packing the installed version")
+	defer step.End()
 	earlier, unfinished, err := earlierVersion(ctx, plugin, works)
 	if err != nil {
 		return err
@@ -56,10 +65,18 @@ func RunLocked(ctx context.Context, plugin *engine.Managed, dir string, works fu
 	if unfinished {
 		say("the last upgrade was not finished; if this one fails, the version from before that one runs again")
 	}
+	if ctx.Err() != nil {
+		return errUnchanged
+	}
+	step.Update("packing the bundle")
 	bundle, err := packBundle(dir, earlier)
 	if err != nil {
 		return fmt.Errorf("bundle %s: %w", dir, err)
 	}
+	if ctx.Err() != nil {
+		return errUnchanged
+	}
+	step.Update("saving both versions on the disk")
 	// A repeated command needs the bundle. And what is flushed now does not prolong the time without the plugin.
 	if err := cmp.Or(safefile.SyncFileSystem(dir), safefile.SyncFileSystem(plugin.Dir)); err != nil {
 		return fmt.Errorf("nothing is changed: %w", err)
@@ -76,7 +93,7 @@ func RunLocked(ctx context.Context, plugin *engine.Managed, dir string, works fu
 	for _, tag := range []string{tagBundle, tagEarlier} {
 		privileges[tag], err = plugin.Privileges(ctx, remote+tag)
 		if ctx.Err() != nil {
-			return fmt.Errorf("%w; nothing is changed", errInterrupted)
+			return errUnchanged
 		}
 		if err != nil {
 			return fmt.Errorf("nothing is changed: %w; run this on Docker's host, and let it connect to 127.0.0.1", err)
@@ -94,10 +111,12 @@ func RunLocked(ctx context.Context, plugin *engine.Managed, dir string, works fu
 	changes := context.WithoutCancel(ctx)
 	replaced := unfinished // replaced is true if the installed files may differ from the earlier version's
 	start := func(ctx context.Context, tag string, replace bool) error {
+		step.Update("stopping the plugin")
 		if err := plugin.Disable(changes); err != nil {
 			return err
 		}
 		if replace && ctx.Err() == nil {
+			step.Update("replacing the plugin's files")
 			if err := clearInterruptedSwap(plugin.Dir); err != nil {
 				return err
 			}
@@ -114,6 +133,7 @@ func RunLocked(ctx context.Context, plugin *engine.Managed, dir string, works fu
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		step.Update("starting the plugin")
 		if err := plugin.Enable(changes); err != nil {
 			return err
 		}

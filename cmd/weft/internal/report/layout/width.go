@@ -7,7 +7,6 @@ package layout
 import (
 	"cmp"
 	"io"
-	"os"
 
 	"golang.org/x/term"
 )
@@ -17,7 +16,7 @@ const defaultWidth = 80
 
 // Width returns the number of columns of a terminal, or 0 if w is not one.
 func Width(w io.Writer) int {
-	f, ok := Verbatim(w).(*os.File)
+	f, ok := Verbatim(w).(interface{ Fd() uintptr })
 	if !ok {
 		return 0
 	}
