@@ -77,6 +77,8 @@ type Facts struct {
 	savedRulesets []savedRuleset
 	// firewall has the host's rules, if weft forwards packets for containers.
 	firewall *rulediff.Firewall
+	// comparisons holds what these rules do differently with Docker's bridge, by network ID.
+	comparisons map[string]rulediff.Result
 	// Flushers lists the firewall configuration files that flush the whole ruleset on reload.
 	Flushers []string
 	Unread   []string // what could not be read, and why

@@ -30,6 +30,34 @@ func (f *Facts) readFirewall(ctx context.Context) {
 	for i, c := range f.Host.Chains {
 		f.Host.Chains[i].Passes = c.Passes || f.namesAllBridges(rules, c.Table)
 	}
+	f.compareNetworks(ctx)
+}
+
+// compareNetworks follows connections through the rules, for each network that could have a bridge of Docker's.
+func (f *Facts) compareNetworks(ctx context.Context) {
+	f.comparisons = map[string]rulediff.Result{}
+	for _, p := range f.Plugins {
+		for _, n := range p.Networks {
+			if ctx.Err() != nil {
+				return
+			}
+			if known, ok := f.comparableNetwork(n); ok {
+				f.comparisons[n.ID] = f.firewall.Compare(ctx, f.bridgeNetwork(p, n, known))
+			}
+		}
+	}
+}
+
+// comparableNetwork returns a network as the engine describes it, if it works like a bridge network of Docker's.
+func (f Facts) comparableNetwork(n status.Network) (known engine.Network, ok bool) {
+	if f.Engine == nil { // Only the engine has all options of a network.
+		return known, false
+	}
+	i := slices.IndexFunc(f.Engine.Networks, func(o engine.Network) bool { return o.ID == n.ID })
+	if i < 0 {
+		return known, false
+	}
+	return f.Engine.Networks[i], f.forwardsLikeDockersBridge(n, f.Engine.Networks[i])
 }
 
 // namesAllBridges reports whether an nftables table has a rule for each of weft's bridges. They can have any names,
@@ -91,17 +119,13 @@ func checkRuleEffects(f Facts) (list []health.Finding) {
 
 // ruleEffects also returns the names of the networks for which it could not try all rules.
 func (f Facts) ruleEffects() (list []ruleEffect, incomplete []string) {
-	if f.firewall == nil || f.Engine == nil { // Only the engine has all options of a network.
-		return nil, nil
-	}
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
-			i := slices.IndexFunc(f.Engine.Networks, func(o engine.Network) bool { return o.ID == n.ID })
-			if i < 0 || !f.forwardsLikeDockersBridge(n, f.Engine.Networks[i]) {
+			known, ok := f.comparableNetwork(n)
+			if !ok {
 				continue
 			}
-			known := f.Engine.Networks[i]
-			result := f.firewall.Compare(f.bridgeNetwork(p, n, known))
+			result := f.comparisons[n.ID]
 			for _, d := range result.Differences {
 				if !d.Intended {
 					list = addRuleEffect(list, ruleEffect{d, n, known, []string{known.Name}})

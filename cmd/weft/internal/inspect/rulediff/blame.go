@@ -1,6 +1,7 @@
 package rulediff
 
 import (
+	"context"
 	"slices"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -50,12 +51,12 @@ type suspect struct {
 
 // judge adds a finding if the outcomes of a sample differ. Where stand-ins have the place of Docker's rules, only a rule
 // of the administrator's can cause a true difference.
-func (c *comparison) judge(s sample, t traces) {
+func (c *comparison) judge(ctx context.Context, s sample, t traces) {
 	for a := range aspects {
 		if !a.differs(t.docker.outcome, t.weft.outcome) || isHarmless(s, t) {
 			continue
 		}
-		x := finding{suspect: c.blame(s, a), sample: s, aspect: a, docker: t.docker.outcome, weft: t.weft.outcome, peers: c.peersOf(s)}
+		x := finding{suspect: c.blame(ctx, s, a), sample: s, aspect: a, docker: t.docker.outcome, weft: t.weft.outcome, peers: c.peersOf(s)}
 		if x.rule != nil || c.network.runs() {
 			c.addFinding(x)
 			return
@@ -83,9 +84,9 @@ func (c *comparison) addFinding(x finding) {
 }
 
 // blame returns the rule without which a difference ends. It finds none if the drivers differ without any rule.
-func (c *comparison) blame(s sample, a aspect) suspect {
+func (c *comparison) blame(ctx context.Context, s sample, a aspect) suspect {
 	differsWithout := func(ignores func(*rule) bool) bool {
-		t := c.followBoth(s, walk{ignores: ignores})
+		t := c.followBoth(s, ignores)
 		return a.differs(t.docker.outcome, t.weft.outcome)
 	}
 	if differsWithout(func(r *rule) bool { return r.owner == administrator }) {
@@ -93,6 +94,9 @@ func (c *comparison) blame(s sample, a aspect) suspect {
 	}
 	suspects := c.suspects(s)
 	for _, x := range suspects {
+		if ctx.Err() != nil {
+			return suspect{cause: noRule}
+		}
 		if !differsWithout(func(r *rule) bool { return r == x.rule }) {
 			return x
 		}
@@ -111,9 +115,8 @@ func (c *comparison) blame(s sample, a aspect) suspect {
 
 // suspects returns the administrator's rules that do not treat a sample alike with both drivers, the likeliest first.
 func (c *comparison) suspects(s sample) (list []suspect) {
-	t := c.followBoth(s, walk{records: true})
-	c.steps += (len(t.docker.visits) + len(t.weft.visits)) * recordingSteps
-	withDocker, withWeft := t.docker.meetings(), t.weft.meetings()
+	t := c.recordBoth(s)
+	withDocker, withWeft := c.meetingsOf(t.docker), c.meetingsOf(t.weft)
 	add := func(visits []visit, causeOf func(*visit) (cause, bool)) {
 		for i := range visits {
 			v := &visits[i]
@@ -132,8 +135,8 @@ func (c *comparison) suspects(s sample) (list []suspect) {
 }
 
 // causeWithDocker says why a visit with Docker's driver may explain a difference.
-func (c *comparison) causeWithDocker(v *visit, withWeft map[meeting]bool, t traces) (why cause, suspicious bool) {
-	matchesWithWeft, metWithWeft := withWeft[v.meeting()]
+func (c *comparison) causeWithDocker(v *visit, withWeft meetings, t traces) (why cause, suspicious bool) {
+	matchesWithWeft, metWithWeft := withWeft.find(v)
 	r := v.rule
 	leavesChain := r.verdict == accept || r.verdict == back
 	switch {
@@ -177,8 +180,8 @@ func (c *comparison) selectsDockersBridge(cond condition) bool {
 }
 
 // causeWithWeft says why a visit with weft's driver may explain a difference.
-func causeWithWeft(v *visit, withDocker map[meeting]bool, t traces) (why cause, suspicious bool) {
-	matchesWithDocker, metWithDocker := withDocker[v.meeting()]
+func causeWithWeft(v *visit, withDocker meetings, t traces) (why cause, suspicious bool) {
+	matchesWithDocker, metWithDocker := withDocker.find(v)
 	r := v.rule
 	namesWeft := slices.ContainsFunc(r.conditions, func(c condition) bool { return c.namesWeft() })
 	switch {
@@ -229,14 +232,14 @@ func (v *visit) belowDockersChain() bool {
 }
 
 func (v *visit) dependsOnWeftsBit() bool {
-	without := v.packet
+	without := *v.packet
 	without.mark &^= datapath.AcceptMark
 	without.connMark &^= datapath.AcceptMark
-	return v.rule.matches(&without) != v.matched || v.rule.readsUnknownMark(&v.packet)
+	return v.rule.matches(&without) != v.matched || v.rule.readsUnknownMark(v.packet)
 }
 
 func (v *visit) clearsWeftsBit() bool {
-	after := v.packet
+	after := *v.packet
 	for _, write := range v.rule.marks {
 		write.apply(&after)
 	}

@@ -1,6 +1,7 @@
 package rulediff
 
 import (
+	"context"
 	"maps"
 	"math"
 	"net/netip"
@@ -15,15 +16,19 @@ type Result struct {
 	Incomplete  bool         // whether the rules were too many to try all samples
 }
 
-// Compare returns the paths of a network that change if weft is its driver.
-func (f *Firewall) Compare(n Network) (result Result) {
+// Compare returns the paths of a network that change if weft is its driver. If the context ends, the result is
+// incomplete.
+func (f *Firewall) Compare(ctx context.Context, n Network) (result Result) {
 	for _, fam := range []family{ipv4, ipv6} {
 		part := n.only(fam)
 		if len(part.Subnets) == 0 {
 			continue
 		}
 		c := f.newComparison(fam, part)
-		result.Incomplete = !c.trySamples() || result.Incomplete
+		result.Incomplete = !c.trySamples(ctx) || result.Incomplete
+		if ctx.Err() != nil {
+			return Result{Incomplete: true}
+		}
 		exactSource := c.commonSource()
 		for _, x := range c.findings {
 			result.add(c.describe(x, exactSource))
@@ -33,9 +38,9 @@ func (f *Firewall) Compare(n Network) (result Result) {
 }
 
 // SourceOptions returns the rules for SNAT that an option of the network can replace. It leaves out most clients.
-func (f *Firewall) SourceOptions(n Network) []Difference {
+func (f *Firewall) SourceOptions(ctx context.Context, n Network) []Difference {
 	n.Ports, n.AllowsDirectAccess = n.Ports[:min(len(n.Ports), 1)], true
-	return slices.DeleteFunc(f.Compare(n).Differences, func(d Difference) bool { return d.Option == "" })
+	return slices.DeleteFunc(f.Compare(ctx, n).Differences, func(d Difference) bool { return d.Option == "" })
 }
 
 // add keeps one difference for each rule. An opening replaces any other, and a path that closes all but an opening.
@@ -72,6 +77,11 @@ type comparison struct {
 
 	docker, newerWeft, olderWeft *ruleset
 
+	// These keep what many samples need to know of a rule or a condition.
+	traits    []ruleTraits // by the rule's index
+	addresses map[addressQuery][]addressChoice
+
+	recorded traces // the last result of recordBoth
 	steps    int
 	findings []finding
 	// natRules has the administrator's rules for NAT that have applied to a sample with Docker.
@@ -82,6 +92,8 @@ type comparison struct {
 
 func (f *Firewall) newComparison(fam family, n Network) *comparison {
 	c := &comparison{firewall: f, family: fam, links: f.linksOf(fam), published: map[publishedPort]bool{}, sources: map[netip.Addr]bool{}}
+	c.traits = make([]ruleTraits, f.ruleCount)
+	c.addresses = map[addressQuery][]addressChoice{}
 	for _, p := range n.Ports {
 		c.published[publishedPort{p.Protocol, p.Host.Port()}] = true
 	}
@@ -93,7 +105,7 @@ func (f *Firewall) newComparison(fam family, n Network) *comparison {
 		case c.isOwnBridge(l.Name):
 		case f.dockers.HasBridge(l.Name):
 			c.otherBridges = slices.Insert(c.otherBridges, 0, l)
-		case guestBridge.MatchString(l.Name):
+		case isGuestBridge(l.Name):
 			c.otherBridges = append(c.otherBridges, l)
 		case f.isForContainers(l.Name):
 		case l.Name == f.routingTable(fam).routes.usual(distantPeers[fam]).link:
@@ -140,36 +152,28 @@ func (c *comparison) addressOn(name string) netip.Addr {
 // traces has the ways of a sample with both drivers.
 type traces struct{ docker, weft trace }
 
-// followBoth follows a sample with both drivers. options has the fields ignores and records.
-func (c *comparison) followBoth(s sample, options walk) (t traces) {
-	options.ruleset = c.docker
-	t.docker = c.follow(s, options)
-	options.ruleset = c.olderWeft
+// followBoth follows a sample with both drivers. ignores selects the rules to take for deleted, and may be nil.
+func (c *comparison) followBoth(s sample, ignores func(*rule) bool) traces {
+	return traces{
+		docker: c.follow(s, walk{ruleset: c.docker, ignores: ignores}),
+		weft:   c.follow(s, walk{ruleset: c.weftsRuleset(s), ignores: ignores}),
+	}
+}
+
+// recordBoth is like followBoth, but also keeps the visits of the administrator's rules that do not match. The next
+// call overwrites them.
+func (c *comparison) recordBoth(s sample) traces {
+	c.recorded.docker = c.follow(s, walk{ruleset: c.docker, records: true, visits: c.recorded.docker.visits[:0]})
+	c.recorded.weft = c.follow(s, walk{ruleset: c.weftsRuleset(s), records: true, visits: c.recorded.weft.visits[:0]})
+	c.steps += (len(c.recorded.docker.visits) + len(c.recorded.weft.visits)) * recordingSteps
+	return c.recorded
+}
+
+func (c *comparison) weftsRuleset(s sample) *ruleset {
 	if s.weftIsNewer {
-		options.ruleset = c.newerWeft
+		return c.newerWeft
 	}
-	t.weft = c.follow(s, options)
-	return t
-}
-
-// meeting identifies the visits of two traces that correspond to each other.
-type meeting struct {
-	rule  *rule
-	stage stage
-}
-
-func (v *visit) meeting() meeting { return meeting{v.rule, v.packet.stage} }
-
-func (v *visit) isAdministrators() bool { return v.rule != nil && v.rule.owner == administrator }
-
-// meetings says for each visited rule whether it has matched.
-func (t trace) meetings() map[meeting]bool {
-	matched := make(map[meeting]bool, len(t.visits))
-	for i := range t.visits {
-		v := &t.visits[i]
-		matched[v.meeting()] = matched[v.meeting()] || v.matched
-	}
-	return matched
+	return c.olderWeft
 }
 
 // noteDockersPath keeps what the remedies have to preserve.

@@ -173,7 +173,7 @@ func TestRuleWithAnotherEffectIsNamedWithItsRemedy(t *testing.T) {
 			if version == "20" && c.host["mangle"] != "" {
 				saved = "*mangle\n:PREROUTING ACCEPT [0:0]\n#mangle\n" + saved
 			}
-			result := c.host.firewall(saved).Compare(shop())
+			result := c.host.firewall(saved).Compare(t.Context(), shop())
 			got := report(result)
 			for _, want := range c.want {
 				if !strings.Contains(got, want) || len(result.Differences) != 1 {
@@ -207,7 +207,7 @@ func TestRuleWithTheSameEffectIsNotNamed(t *testing.T) {
 		"a firewall that knows both bridges": {"nft": forwardChain("ct state vmap { invalid : drop, established : accept }", `iifname { "br-*", "wfb*" } accept`, "ct status dnat accept", "drop")},
 	} {
 		for _, saved := range []string{docker29, docker20} {
-			if got := report(h.firewall(saved).Compare(shop())); got != "" {
+			if got := report(h.firewall(saved).Compare(t.Context(), shop())); got != "" {
 				t.Errorf("%s: got %s", name, got)
 			}
 		}
@@ -225,7 +225,7 @@ func TestLibvirtBetweenTheRulesOfDocker20IsNotNamed(t *testing.T) {
 		"below the network's rules": jump + libvirt,
 		"above the network's rules": jump + libvirt + "-A FORWARD -o br-0123456789ab -j DOCKER\n",
 	} {
-		if got := report(h.firewall(strings.Replace(docker20, jump, rules, 1)).Compare(shop())); got != "" {
+		if got := report(h.firewall(strings.Replace(docker20, jump, rules, 1)).Compare(t.Context(), shop())); got != "" {
 			t.Errorf("%s: got %s", name, got)
 		}
 	}
@@ -233,14 +233,14 @@ func TestLibvirtBetweenTheRulesOfDocker20IsNotNamed(t *testing.T) {
 
 func TestManualsRuleForTheMarkOpensOnPurpose(t *testing.T) {
 	h := host{"nft": forwardChain("meta mark & 0x10000000 != 0x00000000 accept", "drop")}
-	if got := report(h.firewall(docker29).Compare(shop())); !strings.HasPrefix(got, "opens=true intended=true") {
+	if got := report(h.firewall(docker29).Compare(t.Context(), shop())); !strings.HasPrefix(got, "opens=true intended=true") {
 		t.Errorf("got %s", got)
 	}
 }
 
 func TestDropInForwardOpensBesideDockersNftablesBackend(t *testing.T) {
 	const saved = "*filter\n:FORWARD ACCEPT [0:0]\n-A FORWARD -s 8.8.8.8/32 -j DROP\n"
-	if got := report(host{}.firewall(saved).Compare(shop())); !strings.Contains(got, "opens=true intended=false") || !strings.Contains(got, "-t mangle -A FORWARD") {
+	if got := report(host{}.firewall(saved).Compare(t.Context(), shop())); !strings.Contains(got, "opens=true intended=false") || !strings.Contains(got, "-t mangle -A FORWARD") {
 		t.Errorf("got %s", got)
 	}
 }
@@ -251,7 +251,7 @@ func TestRedirectInIptablesLegacyMayPrecedeDockersNAT(t *testing.T) {
 		Iptables: []hostrules.IptablesListing{{Program: "iptables", Text: docker29}, {Program: "iptables-legacy", Legacy: true, Text: legacy}},
 		Nftables: []hostrules.NftablesListing{{Table: "ip nat"}},
 	})
-	if got := report(firewall.Compare(shop())); !strings.HasPrefix(got, "opens=true") || !strings.Contains(got, "`iptables-legacy -t nat") {
+	if got := report(firewall.Compare(t.Context(), shop())); !strings.HasPrefix(got, "opens=true") || !strings.Contains(got, "`iptables-legacy -t nat") {
 		t.Errorf("got %s", got)
 	}
 }
@@ -264,7 +264,7 @@ func TestOpeningIsFoundBesideAnOptionForTheSource(t *testing.T) {
 	}
 	n := shop()
 	n.Weft.Options = map[string]string{plugin.OptionHostIPv4: "10.99.0.77"}
-	if got := report(h.firewall(docker29).Compare(n)); !strings.Contains(got, "opens=true") || strings.Contains(got, "SNAT") {
+	if got := report(h.firewall(docker29).Compare(t.Context(), n)); !strings.Contains(got, "opens=true") || strings.Contains(got, "SNAT") {
 		t.Errorf("got %s", got)
 	}
 }
@@ -278,7 +278,7 @@ func TestOpeningIsFoundBelowThousandsOfBansAndPorts(t *testing.T) {
 	for port := uint16(10000); port <= 20000; port++ {
 		n.Ports = append(n.Ports, Port{Protocol: "udp", Host: netip.AddrPortFrom(netip.Addr{}, port), Container: netip.AddrPortFrom(n.Ports[0].Container.Addr(), port)})
 	}
-	result := host{"first": bans.String() + "-A DOCKER -s 8.8.8.8/32 -p udp -m udp --dport 15000 -j DROP"}.firewall(docker29).Compare(n)
+	result := host{"first": bans.String() + "-A DOCKER -s 8.8.8.8/32 -p udp -m udp --dport 15000 -j DROP"}.firewall(docker29).Compare(t.Context(), n)
 	if got := report(result); !strings.Contains(got, "15000/udp") || result.Incomplete {
 		t.Errorf("got %s, incomplete: %t", got, result.Incomplete)
 	}
@@ -289,7 +289,7 @@ func TestOpeningIsFoundBelowHundredsOfDifferentRules(t *testing.T) {
 	for i := range 300 {
 		fmt.Fprintf(&exceptions, "-A DOCKER-USER -s 11.0.%d.%d/32 -p tcp -m tcp --dport %d -j RETURN\n", i/250, i%250+1, 80+i)
 	}
-	result := host{"first": exceptions.String() + "-A DOCKER -s 8.8.8.8/32 -p udp -m udp --dport 53 -j DROP"}.firewall(docker29).Compare(shop())
+	result := host{"first": exceptions.String() + "-A DOCKER -s 8.8.8.8/32 -p udp -m udp --dport 53 -j DROP"}.firewall(docker29).Compare(t.Context(), shop())
 	if got := report(result); !strings.Contains(got, "5353/udp") || result.Incomplete {
 		t.Errorf("got %s, incomplete: %t", got, result.Incomplete)
 	}
@@ -312,7 +312,7 @@ func TestCopyOfRuleKeepsTheOrderOfDockerUser(t *testing.T) {
 
 		trusts + returns + drop: "",
 	} {
-		differences := host{"first": rules}.firewall(docker29).Compare(shop()).Differences
+		differences := host{"first": rules}.firewall(docker29).Compare(t.Context(), shop()).Differences
 		if len(differences) != 1 || differences[0].Command != want {
 			t.Errorf("%s\ngot %s\nwant %s", rules, report(Result{Differences: differences}), want)
 		}
@@ -351,9 +351,9 @@ func FuzzRules(f *testing.F) {
 	f.Add("-A DOCKER ! -s 10.99.0.9/32 -i eth0 -j DROP", "-A POSTROUTING -d 10.0.0.0/8 -j RETURN", forwardChain("meta mark set ct mark & 0xff | 0x1"))
 	f.Add("-A FORWARD -g mine\n-A mine -j mine\n-A DOCKER-USER -p -j DROP", "-A PREROUTING -j DNAT --to-destination :9", forwardChain("ip saddr vmap @m", "jump {"))
 	f.Add("-A DOCKER -g DOCKER-USER\n-A", "-A mine -j NETMAP", "set s {\nelements = { 1.1.1.1,\n2.2.2.2 }\n}\n"+forwardChain("ip saddr @s goto guard", "meta mark set"))
-	f.Fuzz(func(_ *testing.T, filter, nat, nft string) {
+	f.Fuzz(func(t *testing.T, filter, nat, nft string) {
 		firewall := host{"first": filter, "nat": nat, "nft": nft}.firewall(docker29)
-		report(firewall.Compare(shop()))
+		report(firewall.Compare(t.Context(), shop()))
 		firewall.UnreachedDrops()
 	})
 }

@@ -93,7 +93,13 @@ func (c *condition) hasAddress(addr netip.Addr) bool {
 	if c.set != nil {
 		return c.set.has(addr)
 	}
-	return slices.ContainsFunc(c.addresses, func(r netipx.IPRange) bool { return r.Contains(addr) })
+	for i := range c.addresses {
+		// Most of a comparison's time is spent here, and IPRange.Contains validates the range at each call.
+		if r := &c.addresses[i]; addr.Compare(r.From()) >= 0 && addr.Compare(r.To()) <= 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func (c *condition) hasNumber(n uint32) bool {

@@ -16,7 +16,8 @@ type Firewall struct {
 	dockers  hostrules.DockerRules
 	ipsets   map[string]*addressSet
 	// created has the position of each table of nftables in the order of their creation, counted from 1.
-	created map[string]int
+	created   map[string]int
+	ruleCount int
 }
 
 // Parse reads the listings. It does not fail: a condition that it does not know may hold or not.
@@ -43,7 +44,23 @@ func Parse(l hostrules.Listings) *Firewall {
 		}
 	}
 	f.tables = append(f.tables, parseRouting(ipv4, l.Routing["-4"], l.Routes["-4"]), parseRouting(ipv6, l.Routing["-6"], l.Routes["-6"]))
+	f.indexRules()
 	return f
+}
+
+func (f *Firewall) indexRules() {
+	for _, t := range f.tables {
+		for _, c := range t.chains {
+			rules := c.rules
+			if c.policy != nil {
+				rules = append(slices.Clip(rules), c.policy)
+			}
+			for _, r := range rules {
+				r.index = f.ruleCount
+				f.ruleCount++
+			}
+		}
+	}
 }
 
 // family is an IP family, named as in nftables.
@@ -80,6 +97,7 @@ type table struct {
 	legacy  bool
 	created int // as in Firewall; 0 if it is not known
 	chains  []*chain
+	byName  map[string]*chain
 	routes  routeTables // only for routing rules
 }
 
@@ -88,20 +106,19 @@ func (t *table) isIptables() bool { return strings.Contains(t.program, "tables")
 func (t *table) filters(f family) bool { return t.family == f || t.family == inet }
 
 // chain returns the chain of that name, or nil.
-func (t *table) chain(name string) *chain {
-	if i := slices.IndexFunc(t.chains, func(c *chain) bool { return c.name == name }); i >= 0 {
-		return t.chains[i]
-	}
-	return nil
-}
+func (t *table) chain(name string) *chain { return t.byName[name] }
 
 // ensureChain returns the chain of that name. It adds one for a rule that jumps to a chain which is listed later.
 func (t *table) ensureChain(name string) *chain {
-	c := t.chain(name)
-	if c == nil {
-		c = &chain{table: t, name: name}
-		t.chains = append(t.chains, c)
+	if c := t.chain(name); c != nil {
+		return c
 	}
+	if t.byName == nil {
+		t.byName = map[string]*chain{}
+	}
+	c := &chain{table: t, name: name}
+	t.chains = append(t.chains, c)
+	t.byName[name] = c
 	return c
 }
 
@@ -140,6 +157,7 @@ type rule struct {
 	text   string // how messages quote it
 	line   string // as its program lists it
 	number int    // its position in a chain of iptables, its handle in nftables, or its priority as a routing rule
+	index  int    // its position among all rules of the host; 0 for a stand-in, which is Docker's or weft's
 
 	conditions []condition
 	marks      []markWrite

@@ -62,7 +62,9 @@ func (rs *ruleset) rulesOf(c *chain) []*rule {
 // remove takes rules out of all chains of a table.
 func (rs *ruleset) remove(t *table, unwanted func(*rule) bool) {
 	for _, c := range t.chains {
-		rs.replaced[c] = slices.DeleteFunc(slices.Clone(rs.rulesOf(c)), unwanted)
+		if rules := rs.rulesOf(c); slices.ContainsFunc(rules, unwanted) {
+			rs.replaced[c] = slices.DeleteFunc(slices.Clone(rules), unwanted)
+		}
 	}
 }
 

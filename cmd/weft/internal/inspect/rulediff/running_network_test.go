@@ -137,7 +137,7 @@ func TestChangedPathOfRunningNetworkIsFound(t *testing.T) {
 			[]string{"opens=false", "machines behind wt0 would lose access to web at port 8080 and db at port 5432"},
 		},
 	} {
-		got := report(c.host.withShop().Compare(runningShop()))
+		got := report(c.host.withShop().Compare(t.Context(), runningShop()))
 		for _, want := range c.want {
 			if !strings.Contains(got, want) {
 				t.Errorf("%s: want %q, got:\n%s", name, want, got)
@@ -151,7 +151,7 @@ func TestPortOnAddressOfVPNAnswersAsBefore(t *testing.T) {
 	for i, p := range n.Ports {
 		n.Ports[i].Host = netip.AddrPortFrom(netip.MustParseAddr("10.8.0.2"), p.Host.Port())
 	}
-	if got := report(fullTunnel.withShop().Compare(n)); got != "" {
+	if got := report(fullTunnel.withShop().Compare(t.Context(), n)); got != "" {
 		t.Errorf("got %s", got)
 	}
 }
@@ -159,7 +159,7 @@ func TestPortOnAddressOfVPNAnswersAsBefore(t *testing.T) {
 func TestPortOfStoppedContainerGetsTheRulesThatDockerWouldWrite(t *testing.T) {
 	n := runningShop()
 	n.Ports[1].Open, n.Running = false, n.Running[:1]
-	if got := report(host{"deleted": "172.30.1.3", "first": "-A INPUT -j DROP"}.withShop().Compare(n)); got != "" {
+	if got := report(host{"deleted": "172.30.1.3", "first": "-A INPUT -j DROP"}.withShop().Compare(t.Context(), n)); got != "" {
 		t.Errorf("got %s", got)
 	}
 }
@@ -230,7 +230,7 @@ func TestOrdinaryHostChangesNoPath(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for driver, n := range map[string]Network{"Docker": runningShop(), "weft": shop()} {
-				if result := h.withShop().Compare(n); report(result) != "" || result.Incomplete {
+				if result := h.withShop().Compare(t.Context(), n); report(result) != "" || result.Incomplete {
 					t.Errorf("a network of %s: got %s, incomplete: %t", driver, report(result), result.Incomplete)
 				}
 			}
@@ -240,7 +240,7 @@ func TestOrdinaryHostChangesNoPath(t *testing.T) {
 
 func TestDropInIptablesLegacyCountsBesideDockersIptablesNft(t *testing.T) {
 	h := host{"legacy": bridgedGuests + "-A PVEFW-FORWARD -s 8.8.8.8/32 -j DROP\n"}
-	if got := report(h.withShop().Compare(runningShop())); !strings.Contains(got, "machines such as 8.8.8.8 would reach web") {
+	if got := report(h.withShop().Compare(t.Context(), runningShop())); !strings.Contains(got, "machines such as 8.8.8.8 would reach web") {
 		t.Errorf("got %s", got)
 	}
 }

@@ -3,7 +3,6 @@ package rulediff
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -200,15 +199,19 @@ func (f *Firewall) linksOf(fam family) (list []hostrules.Link) {
 	return list
 }
 
-// guestBridge matches the usual names of other programs' bridges for virtual machines and containers. As for Docker's,
+// isGuestBridge knows the usual names of other programs' bridges for virtual machines and containers. As for Docker's,
 // only their own addresses are behind them. weft leaves connections to them to the host's firewall: see docs/parity.md.
-var guestBridge = regexp.MustCompile(`^(virbr|lx[cd]br|incusbr|podman|cni)`)
+func isGuestBridge(name string) bool {
+	return beginsWithAny(name, "virbr", "lxcbr", "lxdbr", "incusbr", "podman", "cni")
+}
+
+func beginsWithAny(name string, starts ...string) bool {
+	return slices.ContainsFunc(starts, func(start string) bool { return strings.HasPrefix(name, start) })
+}
 
 // isForContainers reports whether a name, or its beginning, is that of an interface for containers or other guests.
 func (f *Firewall) isForContainers(name string) bool {
-	beginsWith := func(start string) bool { return strings.HasPrefix(name, start) }
-	return name == "br-" || f.dockers.HasBridge(name) || guestBridge.MatchString(name) ||
-		slices.ContainsFunc([]string{"wf", "veth", "docker"}, beginsWith)
+	return name == "br-" || beginsWithAny(name, "wf", "veth", "docker") || isGuestBridge(name) || f.dockers.HasBridge(name)
 }
 
 // neighborOn returns another address of a link's subnet. It fails if the subnet has none.

@@ -1,6 +1,9 @@
 package rulediff
 
-import "slices"
+import (
+	"context"
+	"slices"
+)
 
 const (
 	// mostSteps limits how many rules one comparison evaluates, and so the time that it takes.
@@ -16,42 +19,57 @@ type candidate struct {
 	urgent bool  // whether it was derived from a rule that may work differently
 }
 
+// queue has the samples that wait. In case the search does not come to an end, the urgent ones come first.
+type queue struct {
+	urgent, others []candidate
+	added          map[sample]bool
+}
+
+// add leaves out a sample that was added before.
+func (q *queue) add(next candidate) {
+	if q.added[next.sample] {
+		return
+	}
+	q.added[next.sample] = true
+	if next.urgent {
+		q.urgent = append(q.urgent, next)
+	} else {
+		q.others = append(q.others, next)
+	}
+}
+
+func (q *queue) isEmpty() bool { return len(q.urgent)+len(q.others) == 0 }
+
+func (q *queue) take() candidate {
+	list := &q.urgent
+	if len(q.urgent) == 0 {
+		list = &q.others
+	}
+	next := (*list)[0]
+	*list = (*list)[1:]
+	return next
+}
+
 // trySamples tries the first samples, and variants of each that takes a new path through the rules. It reports whether
-// it has come to an end. In case it does not, the urgent variants come first.
-func (c *comparison) trySamples() (complete bool) {
-	var urgent, others []candidate
+// it has come to an end.
+func (c *comparison) trySamples(ctx context.Context) (complete bool) {
+	q := &queue{added: map[sample]bool{}}
 	for _, s := range c.firstSamples() {
-		urgent = append(urgent, candidate{sample: s})
+		q.urgent = append(q.urgent, candidate{sample: s})
 	}
-	queued := map[sample]bool{}
 	known := map[waypoint]bool{}
-	for len(urgent)+len(others) > 0 && c.steps < mostSteps {
-		queue := &urgent
-		if len(urgent) == 0 {
-			queue = &others
-		}
-		next := (*queue)[0]
-		*queue = (*queue)[1:]
-		t := c.followBoth(next.sample, walk{})
+	for !q.isEmpty() && c.steps < mostSteps && ctx.Err() == nil {
+		next := q.take()
+		t := c.followBoth(next.sample, nil)
 		c.noteDockersPath(next.sample, t.docker)
-		c.judge(next.sample, t)
+		c.judge(ctx, next.sample, t)
 		// Kubernetes has rules for each pod. Where these treat both drivers alike, one sample for each is enough.
-		isOneOfManyGuests := !next.urgent && guestBridge.MatchString(next.link) && next.aim != nil && next.aim.jumpTo != nil
-		if isOneOfManyGuests || !addWaypoints(known, next, t) {
-			continue
-		}
-		for _, variant := range c.allVariants(next.sample) {
-			switch {
-			case queued[variant.sample]:
-			case variant.urgent:
-				urgent = append(urgent, variant)
-			default:
-				others = append(others, variant)
-			}
-			queued[variant.sample] = true
+		isOneOfManyGuests := !next.urgent && isGuestBridge(next.link) && next.aim != nil && next.aim.jumpTo != nil
+		if !isOneOfManyGuests && addWaypoints(known, next, t) {
+			c.queueVariants(q, next.sample)
 		}
 	}
-	return len(urgent)+len(others) == 0
+	return q.isEmpty()
 }
 
 // waypoint is a rule that has matched a packet, or the end of a chain.
@@ -86,40 +104,52 @@ func addWaypoints(known map[waypoint]bool, s candidate, t traces) (anyNew bool) 
 	return len(known) > before
 }
 
-// allVariants returns the variants for the administrator's rules that a sample meets. It leaves out those that would
+// queueVariants adds the variants for the administrator's rules that a sample meets. It leaves out those that would
 // only be dropped with both drivers, or sent to another server, as for the many services of Kubernetes.
-func (c *comparison) allVariants(s sample) (list []candidate) {
-	t := c.followBoth(s, walk{records: true})
-	withDocker, withWeft := t.docker.meetings(), t.weft.meetings()
-	visits := slices.Concat(t.docker.visits, t.weft.visits)
-	c.steps += len(visits) * recordingSteps
-	for i := range visits {
-		v := &visits[i]
-		if !v.isAdministrators() {
-			continue
-		}
-		_, metWithDocker := withDocker[v.meeting()]
-		_, metWithWeft := withWeft[v.meeting()]
-		sameWithBoth := metWithDocker && metWithWeft && !c.tellsDriversApart(v.rule)
-		endsElsewhere := v.rule.verdict == drop || v.base.hook == prerouting && !s.server.IsValid() && c.onlyDiverts(v.rule)
-		if sameWithBoth && !v.matched && endsElsewhere {
-			continue
-		}
-		alike := sameWithBoth && !v.base.nat
-		for _, variant := range c.variants(s, v) {
-			next := candidate{sample: variant, urgent: !alike || v.matched || len(v.rule.marks) > 0}
-			if !v.matched {
-				next.aim = v.rule
+func (c *comparison) queueVariants(q *queue, s sample) {
+	t := c.recordBoth(s)
+	withDocker, withWeft := c.meetingsOf(t.docker), c.meetingsOf(t.weft)
+	reordered := false
+	for _, visits := range [][]visit{t.docker.visits, t.weft.visits} {
+		for i := range visits {
+			v := &visits[i]
+			if !v.isAdministrators() {
+				continue
 			}
-			list = append(list, next)
-		}
-		if c.olderWeft.sharesPriorityWithWeft(v.base) {
-			reordered := s
-			reordered.weftIsNewer = true
-			list = append(list, candidate{sample: reordered, urgent: true})
+			traits := c.traitsOf(v.rule)
+			_, metWithDocker := withDocker.find(v)
+			_, metWithWeft := withWeft.find(v)
+			sameWithBoth := metWithDocker && metWithWeft && !traits.tellsDriversApart
+			endsElsewhere := v.rule.verdict == drop || v.base.hook == prerouting && !s.server.IsValid() && traits.onlyDiverts
+			if sameWithBoth && !v.matched && endsElsewhere {
+				continue
+			}
+			alike := sameWithBoth && !v.base.nat
+			for _, variant := range c.variants(s, v) {
+				next := candidate{sample: variant, urgent: !alike || v.matched || len(v.rule.marks) > 0}
+				if !v.matched {
+					next.aim = v.rule
+				}
+				q.add(next)
+			}
+			if !reordered && c.olderWeft.sharesPriorityWithWeft(v.base) {
+				next := candidate{sample: s, urgent: true}
+				next.weftIsNewer = true
+				q.add(next)
+				reordered = true
+			}
 		}
 	}
-	return list
+}
+
+// ruleTraits is what a rule does with all samples of a comparison.
+type ruleTraits struct{ known, onlyDiverts, tellsDriversApart bool }
+
+func (c *comparison) traitsOf(r *rule) ruleTraits {
+	if !c.traits[r.index].known {
+		c.traits[r.index] = ruleTraits{known: true, onlyDiverts: c.onlyDiverts(r), tellsDriversApart: c.tellsDriversApart(r)}
+	}
+	return c.traits[r.index]
 }
 
 // onlyDiverts reports whether a rule leads to DNAT, but to none into the network.

@@ -1,13 +1,10 @@
 package rulediff
 
 import (
-	"cmp"
 	"math"
 	"net/netip"
 	"slices"
 	"strings"
-
-	"go4.org/netipx"
 )
 
 // variants returns samples that a rule treats in another way than this one: one that meets all its conditions, or for a
@@ -15,10 +12,10 @@ import (
 func (c *comparison) variants(s sample, v *visit) (list []sample) {
 	for i := range v.rule.conditions {
 		cond := &v.rule.conditions[i]
-		if !v.matched && cond.holds(&v.packet) {
+		if !v.matched && cond.holds(v.packet) {
 			continue
 		}
-		changed, ok := c.invert(s, cond, &v.packet)
+		changed, ok := c.invert(s, cond, v.packet)
 		switch {
 		case v.matched && ok:
 			list = append(list, changed)
@@ -70,16 +67,12 @@ func (c *comparison) invertAddress(s sample, cond *condition, p *packet) (change
 		s.assumed = s.assumed.toggled(cond.set.name)
 		return s, true
 	}
-	named := cond.someAddresses()
-	slices.SortStableFunc(named, func(a, b netip.Addr) int { return cmp.Compare(c.distance(s, a), c.distance(s, b)) })
-	for _, addr := range slices.Concat(named, []netip.Addr{distantPeers[c.family]}, c.containerAddresses(cond), c.local) {
-		if familyOf(addr) != c.family || cond.hasAddress(addr) == cond.hasAddress(present) {
-			continue
-		}
-		isLocal := slices.Contains(c.local, addr)
+	_, peerOnBridge := linkNamed(c.otherBridges, s.link)
+	for _, choice := range c.addressChoices(addressQuery{cond, !cond.hasAddress(present), peerOnBridge}) {
+		addr, isLocal := choice.addr, choice.isLocal
 		switch {
 		case present == p.peer && !isLocal:
-			changed, ok = c.movePeer(s, addr)
+			changed, ok = c.movePeer(s, choice)
 		case s.outgoing && present == p.client.Addr():
 			changed, ok = s, c.network.contains(addr) && !isLocal
 			changed.client = netip.AddrPortFrom(addr, s.client.Port())
@@ -97,57 +90,15 @@ func (c *comparison) invertAddress(s sample, cond *condition, p *packet) (change
 	return s, false
 }
 
-// distance is 0 if an address keeps a sample's peer outside, or on a bridge of Docker's, and 1 if it moves it.
-func (c *comparison) distance(s sample, addr netip.Addr) int {
-	_, isOnBridge := linkWith(c.otherBridges, addr)
-	_, wasOnBridge := linkNamed(c.otherBridges, s.link)
-	if isOnBridge == wasOnBridge {
-		return 0
-	}
-	return 1
-}
-
-// someAddresses returns addresses near both ends of the condition's first ranges.
-func (c *condition) someAddresses() (list []netip.Addr) {
-	const most = 8
-	for _, r := range c.addresses[:min(len(c.addresses), most)] {
-		if r.From() == r.To() {
-			list = append(list, r.From())
-		} else {
-			list = append(list, r.From().Next(), r.To().Prev())
-		}
-	}
-	return list
-}
-
-// containerAddresses returns addresses of the network: near both ends of its subnets, and next to the ends of each
-// part that a condition selects.
-func (c *comparison) containerAddresses(cond *condition) (list []netip.Addr) {
-	for _, subnet := range c.network.Subnets {
-		whole := netipx.RangeOfPrefix(subnet)
-		list = append(list, whole.From().Next().Next(), whole.To().Prev())
-		selected := cond.addresses
-		if cond.set != nil {
-			selected = cond.set.within(subnet)
-		}
-		for _, r := range selected {
-			if whole.Overlaps(r) {
-				list = append(list, r.From(), r.From().Next(), r.To().Next())
-			}
-		}
-	}
-	return list
-}
-
 // movePeer gives the peer another address, and the interface that leads there.
-func (c *comparison) movePeer(s sample, addr netip.Addr) (changed sample, ok bool) {
-	if !addr.IsGlobalUnicast() || c.network.contains(addr) {
+func (c *comparison) movePeer(s sample, to addressChoice) (changed sample, ok bool) {
+	if !to.addr.IsGlobalUnicast() || c.network.contains(to.addr) {
 		return s, false
 	}
-	s = s.withPeer(addr)
-	if l, connected := linkWith(c.links, addr); connected {
-		s.link = l.Name
-		return s, c.mayLeadToPeer(s, l.Name)
+	s = s.withPeer(to.addr)
+	if to.link != "" {
+		s.link = to.link
+		return s, c.mayLeadToPeer(s, to.link)
 	}
 	if c.firewall.isForContainers(s.link) {
 		s.link = c.uplinks[0].Name

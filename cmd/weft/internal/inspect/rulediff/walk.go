@@ -26,6 +26,7 @@ type walk struct {
 	outgoing bool // whether a container has opened the connection
 
 	visits     []visit
+	seen       *packet // the copy that the visits since the last match share, or nil
 	steps      int
 	jumps      []*rule
 	base       *chain
@@ -40,9 +41,11 @@ type visit struct {
 	rule    *rule  // nil at the end of a base chain
 	base    *chain // the base chain that has led there
 	jumps   []*rule
-	packet  packet
+	packet  *packet // as the rule has seen it
 	matched bool
 }
+
+func (v *visit) isAdministrators() bool { return v.rule != nil && v.rule.owner == administrator }
 
 // pass leads a packet through the chains of the hooks, and reports whether it comes out.
 func (w *walk) pass(p *packet, hooks ...string) bool {
@@ -91,7 +94,9 @@ func (w *walk) runChain(c *chain, p *packet) (ended bool) {
 		}
 		w.steps++
 		matched := r.matches(p)
-		w.note(r, p, matched)
+		if matched || w.records && r.owner == administrator {
+			w.note(r, p, matched)
+		}
 		if w.doubtful == nil && r.readsUnknownMark(p) {
 			w.doubtful = r
 		}
@@ -168,9 +173,14 @@ func translated(old, to netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(addr, port)
 }
 
+// note keeps a visit. A packet changes only after a match, which the end of a base chain is too.
 func (w *walk) note(r *rule, p *packet, matched bool) {
-	if matched || w.records && r.owner == administrator {
-		w.visits = append(w.visits, visit{r, w.base, w.jumps, *p, matched})
+	if w.seen == nil {
+		w.seen = new(*p)
+	}
+	w.visits = append(w.visits, visit{r, w.base, w.jumps, w.seen, matched})
+	if matched {
+		w.seen = nil
 	}
 }
 

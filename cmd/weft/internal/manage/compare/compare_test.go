@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -90,5 +91,15 @@ func TestOlderDockerKnowsPortsOnlyThroughTheGatewayNetwork(t *testing.T) {
 		if got := (Scope{Services: []Service{web}}).unknownPorts(before, after, c.major); len(got) != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
+	}
+}
+
+func TestInterruptedPredictionFails(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	before, after := Networks{"shop": {Driver: "bridge"}}, Networks{"shop": {Driver: "weft:latest"}}
+	p, err := Scope{Networks: []string{"shop"}}.Predict(ctx, &Baseline{}, nil, before, after)
+	if fmt.Sprint(err) != "interrupted" {
+		t.Errorf("got %v, %v", p.Notes, err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/dockerversion"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -33,7 +34,10 @@ func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Co
 		if err != nil {
 			return p, err
 		}
-		effects := sc.ruleEffects(containers, before, after, version.Major)
+		effects := sc.ruleEffects(ctx, containers, before, after, version.Major)
+		if ctx.Err() != nil {
+			return p, steps.Interrupted(ctx)
+		}
 		explained = effects.explained
 		p.Changes = slices.Concat(sc.networkChanges(before, after), sc.mtuChanges(ctx, before, after), names,
 			sc.predictPorts(*b, containers, after), p.Changes,

@@ -2,10 +2,12 @@ package compare
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/internal/engine"
@@ -37,7 +39,8 @@ type pathChanges struct {
 const firstWithoutDirectAccess = 28
 
 // ruleEffects follows connections through the host's rules, and returns the paths that change.
-func (sc Scope) ruleEffects(containers []engine.Container, before, after Networks, dockerMajor int) (found pathChanges) {
+func (sc Scope) ruleEffects(ctx context.Context, containers []engine.Container, before, after Networks, dockerMajor int) (found pathChanges) {
+	firewall := sync.OnceValue(func() *rulediff.Firewall { return rulediff.Parse(sc.Rules.Listings) })
 	var others, openings []ruleEffect
 	for _, name := range sc.Moved(before, after) {
 		n, compared := sc.withBothDrivers(name, containers, before, after)
@@ -45,7 +48,7 @@ func (sc Scope) ruleEffects(containers []engine.Container, before, after Network
 			continue
 		}
 		n.AllowsDirectAccess = dockerMajor < firstWithoutDirectAccess
-		result := rulediff.Parse(sc.Rules.Listings).Compare(n)
+		result := firewall().Compare(ctx, n)
 		for _, d := range result.Differences {
 			e := sc.describeDifference(name, d)
 			found.explained = append(found.explained, lostRuleSubject(d.Rule, name))
@@ -103,14 +106,15 @@ func (e ruleEffect) withRemedy(later []ruleEffect) Change {
 }
 
 // SourceOptions returns the options with which a network keeps the source addresses that the host's rules give it, and
-// a note for each. It returns only those that the network lacks.
-func (sc Scope) SourceOptions(name string, containers []engine.Container, before, after Networks) (options map[string]string, notes []string) {
+// a note for each. It returns only those that the network lacks. If the context ends, it may miss some, and Predict
+// then fails.
+func (sc Scope) SourceOptions(ctx context.Context, name string, containers []engine.Container, before, after Networks) (options map[string]string, notes []string) {
 	options = map[string]string{}
 	n, compared := sc.withBothDrivers(name, containers, before, after)
-	if !compared {
+	if !compared || ctx.Err() != nil {
 		return options, nil
 	}
-	for _, d := range rulediff.Parse(sc.Rules.Listings).SourceOptions(n) {
+	for _, d := range rulediff.Parse(sc.Rules.Listings).SourceOptions(ctx, n) {
 		option, address, _ := strings.Cut(d.Option, "=")
 		if after[name].Options[option] == "" {
 			options[option] = address

@@ -16,7 +16,7 @@ func planWithSender(t *testing.T, project, composeVersion string) *Plan {
 	p := livePlan(t, project, nil)
 	p.compose.version = composeVersion
 	p.senders = []compare.Sender{{Service: "web", Network: "shop_default", Added: []netip.Prefix{netip.MustParsePrefix("172.18.0.66/32")}}}
-	if err := cmp.Or(p.chooseNetworks(p.networks), p.planAllowedAddresses()); err != nil {
+	if err := cmp.Or(p.chooseNetworks(t.Context(), p.networks), p.planAllowedAddresses()); err != nil {
 		t.Fatal(err)
 	}
 	return p
@@ -62,7 +62,7 @@ func TestStandbyGetsANote(t *testing.T) {
 		plainProject: false,
 	} {
 		p := livePlan(t, project, nil)
-		err := cmp.Or(p.chooseNetworks(p.networks), p.planAllowedAddresses())
+		err := cmp.Or(p.chooseNetworks(t.Context(), p.networks), p.planAllowedAddresses())
 		notes := fmt.Sprint(p.notes)
 		got := strings.Contains(notes, "keepalived standby") && strings.Contains(notes, "allowed_addresses below services.web.networks.default")
 		if got != want || len(p.grants) > 0 || err != nil {

@@ -24,7 +24,7 @@ func livePlan(t *testing.T, project string, options texts) *Plan {
 // wantPlanned checks the override, the notes and the error of a plan. A text that begins with ! must be absent.
 func wantPlanned(t *testing.T, p *Plan, want ...string) {
 	t.Helper()
-	err := p.chooseNetworks(p.networks)
+	err := p.chooseNetworks(t.Context(), p.networks)
 	if err == nil {
 		err = p.predictChanges(t.Context())
 	}

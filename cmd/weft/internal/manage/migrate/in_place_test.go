@@ -30,7 +30,7 @@ func editInPlace(t *testing.T, undo bool) error {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(p.readUserFiles(), p.planRevert(t.Context()), p.chooseNetworks(nil), p.planEdits(t.Context())); err != nil {
+	if err := errors.Join(p.readUserFiles(), p.planRevert(t.Context()), p.chooseNetworks(t.Context(), nil), p.planEdits(t.Context())); err != nil {
 		return err
 	}
 	return steps.Runner{Out: io.Discard}.Run(t.Context(), p.withEdits(nil)...)

@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"maps"
@@ -120,11 +121,11 @@ func (p *Plan) keepGateways(override map[string]network) error {
 }
 
 // keepSourceAddresses adds the options that replace the host's rules for SNAT.
-func (p *Plan) keepSourceAddresses(override map[string]network) {
+func (p *Plan) keepSourceAddresses(ctx context.Context, override map[string]network) {
 	scope := p.config.scope(p.options, p.rules)
 	before, after := p.networksBefore(), p.networksAfter(override)
 	for _, key := range sortedKeys(override) {
-		options, notes := scope.SourceOptions(p.config.networkName(key), p.containers, before, after)
+		options, notes := scope.SourceOptions(ctx, p.config.networkName(key), p.containers, before, after)
 		maps.Copy(override[key].Options, options)
 		p.notes = append(p.notes, notes...)
 	}

@@ -144,7 +144,7 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	}
 	p.rules = hostrules.Read(ctx, p.options.Superuser)
 	p.readSenders(ctx)
-	if err := p.chooseNetworks(p.networks); err != nil {
+	if err := p.chooseNetworks(ctx, p.networks); err != nil {
 		return err
 	}
 	p.planWayBack()
@@ -244,7 +244,7 @@ func (p *Plan) readProject(ctx context.Context) error {
 
 // chooseNetworks decides on the override, and finds the networks that lack the driver which the files then give them.
 // After a kill, it replaces the others too, because some containers may still refer to their predecessors.
-func (p *Plan) chooseNetworks(present map[string]compare.Network) (err error) {
+func (p *Plan) chooseNetworks(ctx context.Context, present map[string]compare.Network) (err error) {
 	for key, n := range p.config.Networks {
 		if actual, found := present[p.config.networkName(key)]; found && actual.Labels[labelPrefix+"project"] != p.config.Name {
 			n.External = true
@@ -253,7 +253,7 @@ func (p *Plan) chooseNetworks(present map[string]compare.Network) (err error) {
 	}
 	var override map[string]network
 	if !p.options.Undo && p.files.text == "" {
-		override, err = p.planOverride()
+		override, err = p.planOverride(ctx)
 		if err != nil {
 			return err
 		}
@@ -289,7 +289,7 @@ func (p *Plan) chooseNetworks(present map[string]compare.Network) (err error) {
 }
 
 // planOverride returns the settings to write for each network, by its key.
-func (p *Plan) planOverride() (override map[string]network, err error) {
+func (p *Plan) planOverride(ctx context.Context) (override map[string]network, err error) {
 	override = p.baseOverride()
 	if len(override) == 0 {
 		return nil, nil
@@ -303,7 +303,7 @@ func (p *Plan) planOverride() (override map[string]network, err error) {
 	p.keepSubnets(override)
 	p.keepAddresses(override)
 	p.keepBridgeNames(override)
-	p.keepSourceAddresses(override)
+	p.keepSourceAddresses(ctx, override)
 	if err := p.chooseEgress(override); err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ networks:
   wide: {driver: overlay}
   unused: {}
 `)}
-	err := p.chooseNetworks(map[string]compare.Network{
+	err := p.chooseNetworks(t.Context(), map[string]compare.Network{
 		"shop_default": {Driver: "bridge", Labels: texts{labelPrefix + "project": "shop"}},
 		"shared":       {Driver: "bridge", Labels: texts{labelPrefix + "project": "blog"}},
 	})
@@ -75,7 +75,7 @@ networks:
 
 func TestUnknownOptionIsRefusedInAdvance(t *testing.T) {
 	c := mustConfig(t, "{services: {web: {}}, networks: {default: {driver_opts: {color: red}}}}")
-	if _, err := (&Plan{config: c}).planOverride(); err == nil || !strings.Contains(err.Error(), "color") {
+	if _, err := (&Plan{config: c}).planOverride(t.Context()); err == nil || !strings.Contains(err.Error(), "color") {
 		t.Errorf("got %v, want an error about the option", err)
 	}
 }
@@ -165,7 +165,7 @@ func TestOptionThatContradictsEngineEgressIsRefusedInAdvance(t *testing.T) {
 services: {web: {image: traefik}}
 networks: {default: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 127.0.0.1}}}
 `)}
-	if _, err := p.planOverride(); err == nil || !strings.Contains(err.Error(), "--egress driver") {
+	if _, err := p.planOverride(t.Context()); err == nil || !strings.Contains(err.Error(), "--egress driver") {
 		t.Errorf("got %v, want advice", err)
 	}
 }
@@ -180,7 +180,7 @@ networks:
   lan: {driver: macvlan, ipam: {config: [{subnet: 192.168.20.0/24}]}}
 `)}
 	p.containers = []engine.Container{mustContainer(t, "{State: {Running: true}, Config: {Labels: {com.docker.compose.service: web}}}")}
-	if _, err := p.planOverride(); err != nil {
+	if _, err := p.planOverride(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	notes := strings.Join(p.notes, "\n")
@@ -198,7 +198,7 @@ services: {web: {networks: {lan: null}}}
 networks: {lan: {driver: macvlan, ipam: {config: [{subnet: 192.168.20.0/24}, {subnet: "fd00::/64"}]}}}
 `)}
 	p.containers = []engine.Container{mustContainer(t, "NetworkSettings: {Networks: {shop_lan: {Gateway: 192.168.20.1}}}")}
-	if _, err := p.planOverride(); err == nil || !strings.Contains(err.Error(), `add "gateway: 192.168.20.1"`) {
+	if _, err := p.planOverride(t.Context()); err == nil || !strings.Contains(err.Error(), `add "gateway: 192.168.20.1"`) {
 		t.Errorf("got %v, want advice", err)
 	}
 }

@@ -22,7 +22,7 @@ func TestMigrationRefusesToOpenPortsOrNetworks(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := Plan{config: c, options: Options{Driver: "weft:latest"}}
-		err = p.chooseNetworks(map[string]compare.Network{"shop_default": internal})
+		err = p.chooseNetworks(t.Context(), map[string]compare.Network{"shop_default": internal})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}

@@ -25,7 +25,7 @@ func TestMoveAndRollbackKeepWhatTheHostsRulesName(t *testing.T) {
 		p.options.Driver = "weft"
 		p.options.Services = []compare.Service{compare.ServiceOf(c)}
 		p.options.Rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER "+rule)
-		if err := p.planOnWeft(); err != nil {
+		if err := p.planOnWeft(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		for _, n := range []network{p.move.To, p.original()} {

@@ -38,7 +38,7 @@ func (p *Plan) planTarget(ctx context.Context) (err error) {
 		p.move.To = p.move.From.onDocker()
 		p.keepAddresses()
 		p.noteLostState(ctx)
-	} else if err := p.planOnWeft(); err != nil {
+	} else if err := p.planOnWeft(ctx); err != nil {
 		return err
 	}
 	p.noteDifferences()
@@ -47,7 +47,7 @@ func (p *Plan) planTarget(ctx context.Context) (err error) {
 	return nil
 }
 
-func (p *Plan) planOnWeft() error {
+func (p *Plan) planOnWeft(ctx context.Context) error {
 	if p.beforeDocker29() && p.move.From.needsRouter() && p.move.From.IPAM.Driver == dockersIPAM {
 		p.move.From.assumeGateways()
 	}
@@ -58,7 +58,7 @@ func (p *Plan) planOnWeft() error {
 	}
 	p.keepAddresses()
 	p.nameBridge()
-	p.keepSourceAddresses()
+	p.keepSourceAddresses(ctx)
 	if err := p.chooseEgress(); err != nil {
 		return err
 	}
@@ -107,8 +107,8 @@ func (n network) onDocker() network {
 }
 
 // keepSourceAddresses adds the options that replace the host's rules for SNAT, unless the user has typed them.
-func (p *Plan) keepSourceAddresses() {
-	options, notes := p.options.SourceOptions(p.name(), p.containers, p.move.Baseline.Networks, p.move.networksWith(p.move.To))
+func (p *Plan) keepSourceAddresses(ctx context.Context) {
+	options, notes := p.options.SourceOptions(ctx, p.name(), p.containers, p.move.Baseline.Networks, p.move.networksWith(p.move.To))
 	if !p.move.Changes.hasAny(slices.Collect(maps.Keys(options))...) {
 		maps.Copy(p.move.To.Options, options)
 		p.notes = append(p.notes, notes...)
