@@ -60,6 +60,10 @@ func (l unpacedLAN) AnnounceOnLAN(_ context.Context, x datapath.Announcement) (e
 	return err
 }
 
+func (unpacedLAN) StartingOnLAN(_ []netip.Prefix, s datapath.Start) bool {
+	return s.Announce != datapath.AnnounceLater
+}
+
 func (unpacedLAN) CarrierChanges(string) int { return 0 }
 
 // noRoutedGroups is a host outside a cluster.

@@ -105,7 +105,7 @@ func (d *Driver) deleteEndpointRecordLocked(ctx context.Context, n *network, e *
 	}
 	d.mu.Lock()
 	n.removeLocked(e)
-	d.known.Stopped(e.rec.ID, false, d.now())
+	d.noteStopOnLANLocked(n, e, false)
 	d.setSandboxLocked(e, "")
 	d.mu.Unlock()
 	d.advertiseEndpoint(n, e)

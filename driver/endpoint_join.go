@@ -189,7 +189,7 @@ func (d *Driver) handleLeave(ctx context.Context, req wire.LeaveRequest) (plugin
 	err := d.withEndpointIfAny(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
 		d.markSiblingsUnknownToEngineLocked(n, e)
 		d.offerPortsToSiblingsLocked(n, e)
-		d.known.Stopped(e.rec.ID, e.holdsLocked(), d.now())
+		d.noteStopOnLANLocked(n, e, e.holdsLocked())
 		return d.leaveLocked(ctx, n, e)
 	})
 	d.returnIPv6Ports(ctx, req.EndpointID, sandbox)

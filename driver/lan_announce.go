@@ -2,6 +2,7 @@ package driver
 
 import (
 	"context"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -33,6 +34,8 @@ type announcement struct {
 	network string
 	onLAN   bool
 	sent    int
+	// finishProbe, if set, sends the rest of a split probe, and reports whether the addresses may be announced.
+	finishProbe func(context.Context) bool
 }
 
 // announceJoinedLocked announces an endpoint that has just joined, or queues it for Announce. Endpoints on a LAN are
@@ -43,11 +46,15 @@ type announcement struct {
 func (d *Driver) announceJoinedLocked(ctx context.Context, n *network, e *endpoint) {
 	x := announcement{
 		network: n.id, onLAN: n.lanLinkLocked() != "",
-		Link: n.lanLinkLocked(), Addrs: e.rec.Addrs, MAC: e.rec.MAC, Starting: true,
+		Link: n.lanLinkLocked(), Addrs: e.rec.Addrs, MAC: e.rec.MAC,
 		Obsolete: func() bool { return !d.stillHolds(n, e) },
 	}
 	if x.onLAN {
-		x.Urgent = d.noteStartOnLANLocked(n, e)
+		start, split := d.noteStartOnLANLocked(n, e)
+		x.Urgent = d.pacedLAN.StartingOnLAN(e.rec.Addrs, start)
+		if len(split) > 0 {
+			x.finishProbe = func(ctx context.Context) bool { return d.finishSplitProbe(ctx, n, e, split) }
+		}
 	} else {
 		v, ok := d.backends[n.rec.Mode].Endpoint(n.rec, e.rec).Veth(record.HostEnd(e.rec.ID))
 		if !ok {
@@ -56,9 +63,8 @@ func (d *Driver) announceJoinedLocked(ctx context.Context, n *network, e *endpoi
 		x.Link = v.Master
 	}
 	if n.rec.Options.OVS() != "" {
-		return // Open vSwitch would learn the container's MAC address on the host's port.
-	}
-	if x.Urgent && d.announceThroughMacvlanLocked(ctx, n, e, x.Announcement) {
+		x.sent = announceTimes // Open vSwitch would learn the container's MAC address on the host's port.
+	} else if x.Urgent && d.announceThroughMacvlanLocked(ctx, n, e, x.Announcement) {
 		x.sent++
 	}
 	select {
@@ -74,18 +80,35 @@ func (d *Driver) stillHolds(n *network, e *endpoint) bool {
 	return !n.deleting && n.endpoints[e.rec.ID] == e && e.holdsLocked()
 }
 
-// noteStartOnLANLocked records who has the addresses of an endpoint, and reports whether one of them may have moved
-// there from another MAC address or host.
+// noteStartOnLANLocked records who has the addresses of an endpoint. It returns the frames that go with the start, and
+// the addresses whose probe is not finished.
 // The caller holds e.mu.
-func (d *Driver) noteStartOnLANLocked(n *network, e *endpoint) (moved bool) {
+func (d *Driver) noteStartOnLANLocked(n *network, e *endpoint) (start datapath.Start, split []netip.Prefix) {
+	start = datapath.Start{EngineSilent: n.rec.Options.EngineSilent, Announce: datapath.AnnounceLater}
 	holder := probe.Holder{Endpoint: e.rec.ID, Name: e.requester, MAC: e.rec.MAC, CarrierChanges: d.pacedLAN.CarrierChanges(n.lanLinkLocked())}
 	for _, a := range e.rec.Addrs {
 		key := probe.Key{Link: n.lanLinkLocked(), Addr: a.Addr()}
-		if d.known.Started(key, holder, !n.rec.Options.NoProbe, d.now()) {
-			moved = true
+		announce, isSplit := d.known.Started(key, holder, !n.rec.Options.NoProbe, d.now())
+		start.Announce = min(start.Announce, announce)
+		if isSplit {
+			split = append(split, a)
 		}
 	}
-	return moved || swarm.IsNetwork(n.id)
+	if swarm.IsNetwork(n.id) {
+		start.Announce = datapath.AnnounceAtStart
+	}
+	return start, split
+}
+
+// noteStopOnLANLocked records that an endpoint has given up its addresses. heldUntilNow is false if it may have lost them
+// earlier.
+// The caller holds e.mu.
+func (d *Driver) noteStopOnLANLocked(n *network, e *endpoint, heldUntilNow bool) {
+	if n.traits.LAN == "" {
+		return
+	}
+	d.known.Stopped(e.rec.ID, heldUntilNow, d.now())
+	d.known.Departed(e.rec.Addrs, e.rec.MAC, d.now())
 }
 
 // announceThroughMacvlanLocked sends an announcement through the container's own interface, before the engine takes it,
@@ -129,9 +152,12 @@ func (d *Driver) Announce(ctx context.Context) error {
 func (d *Driver) announceOnLAN(ctx context.Context, x announcement) {
 	ctx, cancel := context.WithTimeout(ctx, announceTime)
 	defer cancel()
+	if x.finishProbe != nil && !x.finishProbe(ctx) {
+		return
+	}
 	for ; x.sent < announceTimes; x.sent++ {
 		if x.sent > 0 {
-			x.Starting, x.Urgent = false, false
+			x.Urgent = false
 			if !supervise.Sleep(ctx, announceInterval) {
 				return
 			}

@@ -126,7 +126,9 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	if link == "" || probed {
 		return nil
 	}
-	holder, taken, err := d.sendProbe(ctx, n, datapath.Probe{Link: link, Addr: a, Due: due, Leaseholder: d.leaseState(rec, a).MAC})
+	p := datapath.Probe{Link: link, Addr: a, Due: due, Leaseholder: d.leaseState(rec, a).MAC}
+	p.Start.EngineSilent = rec.Options.EngineSilent
+	holder, taken, err := d.sendProbe(ctx, n, p)
 	if taken {
 		if name := d.ownAddress(ctx, a); name != "" {
 			return fmt.Errorf("address %s is this host's own, on %s; "+errtext.ChooseAnother, a, name)
@@ -149,11 +151,17 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	return nil
 }
 
-// sendProbe sends the short probe if the address is known, and otherwise the whole one. The address of a swarm's task is
-// never known, because it moves between nodes.
+// sendProbe sends as much of a probe as must come before the container's start. The address of a swarm's task always
+// gets the whole probe and an announcement at once, because it moves between nodes.
 func (d *Driver) sendProbe(ctx context.Context, n *network, p datapath.Probe) (holder datapath.MAC, taken bool, err error) {
 	key := probe.Key{Link: p.Link, Addr: p.Addr}
-	p.Known = !swarm.IsNetwork(n.id) && d.known.Known(key, allocation.ProbeHintFrom(ctx), d.pacedLAN.CarrierChanges(p.Link), d.now())
+	plan := probe.Plan{Announce: datapath.AnnounceAtStart}
+	if !swarm.IsNetwork(n.id) {
+		plan = d.known.Plan(key, allocation.ProbeHintFrom(ctx), d.pacedLAN.CarrierChanges(p.Link), d.now())
+	}
+	p.Known = plan.Known
+	p.Part = plan.Part
+	p.Start.Announce = plan.Announce
 	p.LateReply = func(from datapath.MAC) {
 		if d.known.LateReply(key, from, d.now()) {
 			d.warnOfConflict(n, key.Addr, from)
@@ -164,7 +172,7 @@ func (d *Driver) sendProbe(ctx context.Context, n *network, p datapath.Probe) (h
 	case taken || err != nil:
 		d.known.Failed(key, d.now())
 	case !p.Known:
-		d.known.Passed(key, d.now())
+		d.known.Passed(key, plan, d.now())
 	}
 	return holder, taken, err
 }

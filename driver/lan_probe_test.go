@@ -20,8 +20,11 @@ type probeRig struct {
 	network        string
 	container      string
 	congested      bool // whether probes never get their turn
+	busy           bool // whether other containers wait for their probes
 	probes         []datapath.Probe
+	start          datapath.Start
 	urgent         int
+	announced      int
 	carrierChanges int
 }
 
@@ -47,7 +50,13 @@ func (p *probeRig) ProbeOnLAN(ctx context.Context, probe datapath.Probe) (datapa
 	return p.host.Probe(ctx, probe.Link, probe.Addr)
 }
 
+func (p *probeRig) StartingOnLAN(_ []netip.Prefix, s datapath.Start) bool {
+	p.start = s
+	return s.Announce == datapath.AnnounceAtStart || s.Announce == datapath.AnnounceUnlessBusy && !p.busy
+}
+
 func (p *probeRig) AnnounceOnLAN(_ context.Context, x datapath.Announcement) error {
+	p.announced++
 	if x.Urgent && x.Macvlan != "" {
 		p.urgent++
 	}
@@ -163,12 +172,12 @@ func TestFailedProbeIsRememberedAfterCardIsRenamed(t *testing.T) {
 	confirmed := allocation.ProbeHint{LeaseConfirmed: true}
 	table.Failed(probe.Key{Link: "eth0", Addr: probedAddress.Addr()}, now)
 	renamed := probe.Key{Link: "enp1s0", Addr: probedAddress.Addr()}
-	if table.Known(renamed, confirmed, 0, now) {
+	if table.Plan(renamed, confirmed, 0, now).Known {
 		t.Error("a short probe is enough for an address at which a device was found")
 	}
 	now = now.Add(time.Second)
-	table.Passed(renamed, now)
-	if !table.Known(renamed, confirmed, 0, now) {
+	table.Passed(renamed, probe.Plan{}, now)
+	if !table.Plan(renamed, confirmed, 0, now).Known {
 		t.Error("the address needs a whole probe, although it has passed one since")
 	}
 }

@@ -14,8 +14,12 @@ import (
 	"github.com/weftnet/weft/internal/supervise"
 )
 
-// reprobeInterval is the time between two looks at carriers and leases, while an address is in doubt.
-const reprobeInterval = 2 * time.Second
+const (
+	// reprobeInterval is the time between two looks at carriers and leases, while an address is in doubt.
+	reprobeInterval = 2 * time.Second
+	// splitProbePause keeps the second frame of a split probe as far from the first as in a whole one.
+	splitProbePause = 100 * time.Millisecond
+)
 
 // Reprobe probes the addresses of running containers again, until ctx ends: those that were assigned without a carrier,
 // and those whose lease no server confirms.
@@ -61,6 +65,29 @@ func (d *Driver) leaseSigns(n record.Network, e record.Endpoint) (signs probe.Si
 		signs.LeaseRefused = signs.LeaseRefused || lease.Refused
 	}
 	return signs
+}
+
+// finishSplitProbe sends the frames that a split probe has left for after the start. If they prove nothing, Reprobe
+// takes over. It reports false if a device has one of the endpoint's addresses.
+func (d *Driver) finishSplitProbe(ctx context.Context, n *network, e *endpoint, addrs []netip.Prefix) (announce bool) {
+	if !supervise.Sleep(ctx, splitProbePause) {
+		return false
+	}
+	for _, l := range d.probedLANs() {
+		rec, running := l.endpoints[e]
+		if !running {
+			continue
+		}
+		rec.Addrs = addrs
+		l.endpoints[e] = rec
+		if err := d.reprobeEndpoint(ctx, l, e, datapath.MAC{}, datapath.RemainingFrames); err != nil {
+			e.reprobe.CompareAndSwap(nil, new(probe.Schedule))
+			supervise.Wake(d.reprobeDue)
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.conflictsLocked(n, e) == nil
 }
 
 // probedLAN is a copy of what the probes need of a network, so that they hold no lock.
@@ -125,7 +152,7 @@ func (d *Driver) reprobeAll(ctx context.Context) (inDoubt bool) {
 func (d *Driver) reprobeLAN(ctx context.Context, l probedLAN, due map[*endpoint]probe.Signs) {
 	router, reached := d.probeGateway(ctx, l)
 	for e, signs := range due {
-		err := d.reprobeEndpoint(ctx, l, e, router)
+		err := d.reprobeEndpoint(ctx, l, e, router, datapath.WholeProbe)
 		if err == nil && reached && !signs.LeaseInDoubt {
 			e.reprobe.Store(nil)
 		} else {
@@ -147,13 +174,13 @@ func (d *Driver) probeGateway(ctx context.Context, l probedLAN) (router datapath
 var errRouterReturned = errors.New("the router has returned during the probe")
 
 // reprobeEndpoint probes the addresses of an endpoint, and records a conflict.
-func (d *Driver) reprobeEndpoint(ctx context.Context, l probedLAN, e *endpoint, router datapath.MAC) error {
+func (d *Driver) reprobeEndpoint(ctx context.Context, l probedLAN, e *endpoint, router datapath.MAC, part datapath.ProbePart) error {
 	rec := l.endpoints[e]
 	for _, a := range rec.Addrs {
 		if !d.stillHolds(l.n, e) {
 			return nil
 		}
-		p := datapath.Probe{Link: l.link, Addr: a.Addr(), OwnersOnly: true, Background: true, Ignore: []datapath.MAC{rec.MAC}}
+		p := datapath.Probe{Link: l.link, Addr: a.Addr(), Part: part, OwnersOnly: true, Background: true, Ignore: []datapath.MAC{rec.MAC}}
 		if p.Addr != l.gateway {
 			p.Ignore = append(p.Ignore, router)
 		}

@@ -48,6 +48,8 @@ func (i *IPAM) probeHint(p *pool, r addressRequest, a netip.Addr) allocation.Pro
 	if l := p.leases.At(a); l != nil {
 		hint.LeaseConfirmed = l.SameAddress && !l.MaybeDeclined
 	}
+	hint.HeldAtShutdown = hint.DHCPLink == "" && a == r.kept && p.HeldAtShutdown(a, i.now())
+	hint.Fixed = r.want.IsValid() || p.ReservedFor(a) != ""
 	return hint
 }
 

@@ -151,6 +151,44 @@ func TestProbeHintConfirmsOnlyPreviousAddressFromServer(t *testing.T) {
 	}
 }
 
+func TestProbeHintNamesOnlyAddressThatNameHeldAtShutdown(t *testing.T) {
+	const pool = "weft-local,10.1.0.0/24"
+	for name, c := range map[string]struct {
+		script, container, want string
+		held                    bool
+	}{
+		"reboot":                     {script: "stop; end", container: "web", held: true},
+		"power cut":                  {script: "kill; stop", container: "web", held: true},
+		"reboot, with --ip":          {script: "stop; end", container: "web", want: "10.1.0.1", held: true},
+		"no restart":                 {script: "stop", container: "web"},
+		"stopped before the reboot":  {script: "stop; pass 1m; end", container: "web"},
+		"stopped before a power cut": {script: "stop; kill", container: "web"},
+		"started long after it":      {script: "stop; end; pass 2m", container: "web"},
+		"another name, with --ip":    {script: "stop; end", container: "db", want: "10.1.0.1"},
+		"no name, with --ip":         {script: "stop; end", want: "10.1.0.1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := &containerGroup{testHost: newFrozenHost(t), pool: pool, has: map[string]string{"web": "10.1.0.1"}}
+			g.testHost.do("pool local 10.1.0.0/24")
+			g.addressFor(pool, "web", "")
+			for event := range strings.SplitSeq(strings.ReplaceAll(c.script, "stop", "stop web"), "; ") {
+				g.do(event)
+			}
+			var hint allocation.ProbeHint
+			g.networks.CheckFree = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
+				hint = allocation.ProbeHintFrom(ctx)
+				return nil
+			}
+			if got := g.addressFor(pool, c.container, c.want); got != "10.1.0.1/24" {
+				t.Fatal(got)
+			}
+			if hint.HeldAtShutdown != c.held || hint.Fixed != (c.want != "") {
+				t.Errorf("hint %+v, want HeldAtShutdown: %t", hint, c.held)
+			}
+		})
+	}
+}
+
 func TestDeclinedFixedAddressIsNotConfirmedAfterReboot(t *testing.T) {
 	l := newDHCPHost(t, nil)
 	start := func(conflict error, want string) (hint allocation.ProbeHint) {

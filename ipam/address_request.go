@@ -33,6 +33,7 @@ type addressRequest struct {
 	kind     allocator.Kind
 	name     string            // container name to keep the address for; "" for none
 	previous allocator.Binding // the name's binding before this request
+	kept     netip.Addr        // the address that was bound to or reserved for the name when the request began
 	// former is the address that the name had in a removed network, if that address is free. boundToOthers has the
 	// former addresses of other names, which are chosen only if no other address is free.
 	former        netip.Addr
@@ -118,6 +119,7 @@ func (i *IPAM) requestAddress(ctx context.Context, r addressRequest) (netip.Pref
 	ctx, cancel := i.withClusterTimeout(ctx, r.id.Pool)
 	defer cancel()
 	wasBound := p.isBound(r.want)
+	r.kept = p.keptFor(r)
 	change := p.expectAddress(r)
 	var moving string // the name, once its bound address is found in use
 	var err error

@@ -132,6 +132,17 @@ func (i *IPAM) applyName(ctx context.Context, p *pool, r *addressRequest) (reser
 	return false, nil
 }
 
+// keptFor returns the address that is bound to or reserved for a request's name, if any. p may be nil.
+func (p *pool) keptFor(r addressRequest) netip.Addr {
+	if p == nil || r.name == "" {
+		return netip.Addr{}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	a, _, _ := p.AddressFor(p.bindingNameLocked(r))
+	return a
+}
+
 // isBound reports whether an address is bound to a name. p may be nil.
 func (p *pool) isBound(a netip.Addr) bool {
 	if p == nil {

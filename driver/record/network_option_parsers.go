@@ -3,6 +3,7 @@ package record
 import (
 	"errors"
 	"net/netip"
+	"strconv"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/allowlist"
@@ -22,7 +23,7 @@ var networkParsers = map[string]func(*settings, string) error{
 	plugin.OptionInternal:          setBool(func(s *settings) *bool { return &s.internal }),
 	plugin.OptionEnableIPv4:        nil, // The enabled IP families follow from the subnets.
 	plugin.OptionEnableIPv6:        nil,
-	plugin.OptionAdvertiseCount:    nil,
+	plugin.OptionAdvertiseCount:    setAdvertiseCount,
 	plugin.OptionAdvertiseInterval: nil,
 	plugin.OptionIfacePrefix:       setInterfacePrefix,
 
@@ -139,3 +140,10 @@ func setFollowRouter(s *settings, v string) error {
 
 // asTyped is the parser for a value that another package checks.
 func asTyped(v string) (string, error) { return v, nil }
+
+// setAdvertiseCount reads the option as the engine does. The engine also refuses its wrong values.
+func setAdvertiseCount(s *settings, v string) error {
+	count, err := strconv.Atoi(v)
+	s.EngineSilent = err == nil && count == 0
+	return nil
+}

@@ -55,6 +55,8 @@ type Options struct {
 	HostAddrs  []netip.Addr `json:",omitempty"`
 	// NoProbe assigns addresses without probing the LAN.
 	NoProbe bool `json:",omitempty"`
+	// EngineSilent means that the engine was told not to announce the containers' addresses.
+	EngineSilent bool `json:",omitempty"`
 	// FollowRouter says whether a new network follows the LAN's router; nil if that is open. It is stored under its own key.
 	FollowRouter *bool `json:"-"`
 	// NoAntispoof lets containers send from any address.

@@ -11,6 +11,12 @@ type ProbeHint struct {
 	// LeaseConfirmed means that the DHCP server has just confirmed this client's previous address. It is never set for a
 	// swarm's task.
 	LeaseConfirmed bool
+	// HeldAtShutdown means that the container's name had the address until the host or the plugin went down, and that the
+	// plugin has only just started. It is never set for a lease or a swarm's task.
+	HeldAtShutdown bool
+	// Fixed means that the user has chosen the address, with --ip or a reservation. Such an address may come from another
+	// host, or from a container of another driver.
+	Fixed bool
 	// OwnDriver means that the request is certainly for a network of weft's driver, so that no container gets the
 	// address without a call of CreateEndpoint.
 	OwnDriver bool

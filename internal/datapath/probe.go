@@ -17,6 +17,10 @@ type Probe struct {
 	Due time.Time
 	// Known selects one frame and a short wait, for an address that returns to its container.
 	Known bool
+	// Part selects the frames of a split probe. It is ignored for a known address.
+	Part ProbePart
+	// Start describes the start that follows if the address is free.
+	Start Start
 	// OwnersOnly is for an address that is in use, as by a router or a running container: other devices' probes for it do
 	// not count. Nor do the frames of the MAC addresses in Ignore.
 	OwnersOnly bool
@@ -31,15 +35,44 @@ type Probe struct {
 	LateReply func(from MAC)
 }
 
+// ProbePart selects frames of a whole probe.
+type ProbePart int
+
+// A split probe has its first frame before the container's start, and the rest after it.
+const (
+	WholeProbe ProbePart = iota
+	FirstFrame
+	RemainingFrames
+)
+
+// Start describes the frames that a container's start adds to its probe.
+type Start struct {
+	// EngineSilent means that the network's options turn the engine's announcements off.
+	EngineSilent bool
+	// Announce is the time of weft's first announcement.
+	Announce AnnounceTime
+}
+
+// AnnounceTime says when a container's address is first announced.
+type AnnounceTime int
+
+// These are the values of AnnounceTime, from the earliest to the latest.
+const (
+	// AnnounceAtStart is for an address that neighbors have probably cached with another MAC address.
+	AnnounceAtStart AnnounceTime = iota
+	// AnnounceUnlessBusy announces at the start too, unless that would delay the probes of other containers.
+	AnnounceUnlessBusy
+	// AnnounceLater waits until no container is starting.
+	AnnounceLater
+)
+
 // Announcement describes one gratuitous ARP or unsolicited neighbor advertisement for each address of a container on a
 // LAN.
 type Announcement struct {
 	Link  string // a bridge, or the parent of macvlan or ipvlan networks
 	Addrs []netip.Prefix
 	MAC   MAC // the zero MAC means that of the link
-	// Starting marks the first announcement of a container, beside which the engine begins its own.
-	Starting bool
-	// Urgent means that neighbors may have another MAC address in their caches.
+	// Urgent puts the announcement before all other frames. The rate limit must have been told of it in a [Start].
 	Urgent bool
 	// Macvlan, if set, is the container's interface, which must stay on the host during the call. Frames that are sent
 	// through it also reach the other macvlans of the parent.

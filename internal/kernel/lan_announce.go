@@ -38,6 +38,18 @@ func (k *Kernel) Announce(link string, a netip.Addr, mac datapath.MAC) error {
 	return nil
 }
 
+// StartingOnLAN tells the rate limit that a container with these addresses is about to start. It reports whether their
+// first announcement is due now.
+func (k *Kernel) StartingOnLAN(addrs []netip.Prefix, s datapath.Start) (announceNow bool) {
+	announceNow = true
+	for _, a := range addrs {
+		if !k.lanRate.Starting(a.Addr(), s) {
+			announceNow = false
+		}
+	}
+	return announceNow
+}
+
 // AnnounceOnLAN is like [Kernel.Announce], but waits until the rate limit allows each frame.
 func (k *Kernel) AnnounceOnLAN(ctx context.Context, x datapath.Announcement) error {
 	if err := k.announceOnLAN(ctx, x); err != nil {
@@ -55,9 +67,6 @@ func (k *Kernel) announceOnLAN(ctx context.Context, x datapath.Announcement) err
 		x.MAC = link.MAC
 	}
 	for _, a := range x.Addrs {
-		if x.Starting {
-			k.lanRate.Starting(a.Addr())
-		}
 		if err := k.updateOwnNeighbors(link.Index, a.Addr(), x.MAC); err != nil {
 			return err
 		}

@@ -40,19 +40,69 @@ type entry struct {
 
 	failed   bool         // whether the last probe found a device, or was not finished
 	conflict datapath.MAC // the device that replied after the last probe
+	passed   *Plan        // the whole or split probe that has found the address free for the next holder
+}
+
+// departure is the end of a container's use of an address.
+type departure struct {
+	mac datapath.MAC
+	at  time.Time
+}
+
+// Plan says how an address is probed before a container starts, and when it is announced.
+type Plan struct {
+	Known    bool // whether one frame is enough
+	Part     datapath.ProbePart
+	Announce datapath.AnnounceTime
 }
 
 // KnownAddresses has the addresses of running containers, and those that were in use or probed lately.
 // The zero value is empty.
 type KnownAddresses struct {
-	mu      sync.Mutex // mu guards entries and their contents.
+	mu      sync.Mutex // mu guards the maps and their contents.
 	entries map[Key]*entry
+	// departures also has the containers that an earlier process has started.
+	departures map[netip.Addr]departure
 }
 
-// Known reports whether a short probe is enough for a request.
-func (t *KnownAddresses) Known(k Key, request allocation.ProbeHint, carrierChanges int, now time.Time) bool {
+// Plan chooses the probe for a request.
+func (t *KnownAddresses) Plan(k Key, request allocation.ProbeHint, carrierChanges int, now time.Time) Plan {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	switch {
+	case t.knownLocked(k, request, carrierChanges, now):
+		return Plan{Known: true}
+	case request.HeldAtShutdown && t.entries[k] == nil && !t.anyFailedLocked(k):
+		// An announcement would draw the traffic of a device that has not replied yet.
+		return Plan{Part: datapath.FirstFrame, Announce: datapath.AnnounceLater}
+	case request.Fixed || t.departedLatelyLocked(k.Addr, now):
+		return Plan{Announce: datapath.AnnounceAtStart}
+	}
+	return Plan{Announce: datapath.AnnounceUnlessBusy}
+}
+
+// anyFailedLocked reports whether a probe has failed for this address, or for any address on its link. If a device has
+// taken one address while the host was down, others may have too.
+// The caller holds t.mu.
+func (t *KnownAddresses) anyFailedLocked(k Key) bool {
+	for other, e := range t.entries {
+		if e.failed && (other.Link == k.Link || other.Addr == k.Addr) {
+			return true
+		}
+	}
+	return false
+}
+
+// departedLatelyLocked reports whether a container of this host had an address within knownTime.
+// The caller holds t.mu.
+func (t *KnownAddresses) departedLatelyLocked(a netip.Addr, now time.Time) bool {
+	d, ok := t.departures[a]
+	return ok && now.Sub(d.at) < knownTime
+}
+
+// knownLocked reports whether a short probe is enough for a request.
+// The caller holds t.mu.
+func (t *KnownAddresses) knownLocked(k Key, request allocation.ProbeHint, carrierChanges int, now time.Time) bool {
 	if t.failedOnOtherLinkLocked(k) {
 		return false
 	}
@@ -87,11 +137,12 @@ func (e *entry) stoppedLately(now time.Time) bool {
 	return now.Sub(e.stopped) < knownTime && now.Round(0).Sub(e.stopped) < knownTime
 }
 
-// Passed records that a whole probe has found an address free. Anybody may have had it since its last holder.
-func (t *KnownAddresses) Passed(k Key, now time.Time) {
+// Passed records that a whole probe, or the first frame of a split one, has found an address free. Anybody may have had
+// it since its last holder.
+func (t *KnownAddresses) Passed(k Key, plan Plan, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	*t.changeLocked(k, now) = entry{changed: now}
+	*t.changeLocked(k, now) = entry{changed: now, passed: &plan}
 }
 
 // Failed records that a probe has found a device, or was not finished.
@@ -141,18 +192,45 @@ func (t *KnownAddresses) Conflict(k Key) (device datapath.MAC, found bool) {
 	return device, device != datapath.MAC{}
 }
 
-// Started records that a container has an address. It reports whether neighbors may have cached another MAC address for
-// it. probed is false for a network without probes.
-func (t *KnownAddresses) Started(k Key, h Holder, probed bool, now time.Time) (moved bool) {
+// Started records that a container has an address. It returns when to announce the address, and whether the rest of a
+// split probe must come first. probed is false for a network without probes.
+func (t *KnownAddresses) Started(k Key, h Holder, probed bool, now time.Time) (announce datapath.AnnounceTime, split bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	e := t.changeLocked(k, now)
-	moved = e.failed || e.holder.MAC != h.MAC || !e.stoppedLately(now)
+	split = e.passed != nil && e.passed.Part == datapath.FirstFrame
+	switch {
+	case t.departedLatelyLocked(k.Addr, now) && t.departures[k.Addr].mac != h.MAC:
+		announce = datapath.AnnounceAtStart
+	case split:
+		announce = datapath.AnnounceLater
+	case e.failed:
+		announce = datapath.AnnounceAtStart
+	case e.passed != nil:
+		announce = e.passed.Announce
+	case e.holder.MAC == h.MAC && e.stoppedLately(now):
+		announce = datapath.AnnounceLater // The neighbors' caches are right.
+	default:
+		announce = datapath.AnnounceAtStart
+	}
 	if !probed {
 		e.conflict = datapath.MAC{}
 	}
 	*e = entry{holder: h, running: true, changed: now, failed: e.failed, conflict: e.conflict}
-	return moved
+	return announce, split
+}
+
+// Departed records that a container with a MAC address has given up some addresses.
+func (t *KnownAddresses) Departed(addrs []netip.Prefix, mac datapath.MAC, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.departures, func(_ netip.Addr, d departure) bool { return now.Sub(d.at) >= knownTime })
+	if t.departures == nil {
+		t.departures = map[netip.Addr]departure{}
+	}
+	for _, a := range addrs {
+		t.departures[a.Addr()] = departure{mac: mac, at: now}
+	}
 }
 
 // Stopped records that an endpoint has given up its addresses. heldUntilNow is false if it may have lost them earlier.

@@ -93,7 +93,7 @@ var singleHostNetworks = []network{
 			{name: "lan2", args: "--ip 192.168.60.61"},
 		}},
 	{name: "lan-too", args: "--subnet 192.168.60.0/24 --ip-range 192.168.60.48/29 --gateway 192.168.60.254", needs: "subnet",
-		options: []string{"mode=macvlan", "parent=lan0"}, run: []container{{name: "lan-too1"}}},
+		options: []string{"mode=macvlan", "parent=lan0", "com.docker.network.advertise_addr_nmsgs=0"}, run: []container{{name: "lan-too1"}}},
 	{name: "dhcp", options: []string{"mode=macvlan", "parent=dh0"},
 		ipam: []string{"dhcp=dh0", "dhcp_fallback=192.168.50.208/28", "dhcp_timeout=2s"}, run: []container{
 			{name: "dhcp1"},

@@ -22,6 +22,9 @@ const (
 	ProbeInterval = 100 * time.Millisecond
 	// shortWaitDivisor shortens the interval for a known address.
 	shortWaitDivisor = 20
+	// splitWaitDivisor shortens it for the first frame of a split probe. A busy device needs more than 5 ms, and while
+	// many containers start, the rate limit takes longer anyway.
+	splitWaitDivisor = 4
 	// lateReplyTime is how long the socket stays open after a probe. A device that saves power on Wi-Fi receives
 	// broadcasts only now and then.
 	lateReplyTime = 2 * time.Second
@@ -36,14 +39,7 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 	if err != nil {
 		return datapath.MAC{}, false, err
 	}
-	frames := []frameKind{earlyProbe, earlyProbe, lastProbe}
-	if p.Known {
-		frames = []frameKind{knownProbe}
-		interval /= shortWaitDivisor
-	}
-	if p.Background {
-		frames = []frameKind{backgroundProbe, backgroundProbe, backgroundProbe}
-	}
+	frames, wait := probeFrames(p, interval)
 	q.ignored = p.Ignore
 	q.leaseholder = p.Leaseholder
 	claim := q.claim
@@ -55,9 +51,9 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 		return q.send()
 	}
 	for _, kind := range frames {
-		err = r.queueFor(p.Addr).sendInTurn(ctx, &queuedFrame{kind: kind, addr: p.Addr, due: p.Due, send: send})
+		err = r.queueFor(p.Addr).sendInTurn(ctx, &queuedFrame{kind: kind, addr: p.Addr, due: p.Due, start: p.Start, send: send})
 		if err == nil && !taken {
-			holder, taken, err = q.awaitReply(ctx, interval, claim)
+			holder, taken, err = q.awaitReply(ctx, wait, claim)
 		}
 		if taken || err != nil {
 			break
@@ -72,6 +68,21 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 		return datapath.MAC{}, false, datapath.ErrNotConnected
 	}
 	return holder, taken, err
+}
+
+// probeFrames returns the frames of a probe, and the wait for a reply to each.
+func probeFrames(p datapath.Probe, interval time.Duration) ([]frameKind, time.Duration) {
+	switch {
+	case p.Known:
+		return []frameKind{knownProbe}, interval / shortWaitDivisor
+	case p.Part == datapath.FirstFrame:
+		return []frameKind{lastProbe}, interval / splitWaitDivisor
+	case p.Part == datapath.RemainingFrames:
+		return []frameKind{backgroundProbe, backgroundProbe}, interval
+	case p.Background:
+		return []frameKind{backgroundProbe, backgroundProbe, backgroundProbe}, interval
+	}
+	return []frameKind{earlyProbe, earlyProbe, lastProbe}, interval
 }
 
 // prober is one probe, with its own socket.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/supervise"
 )
 
@@ -23,9 +24,11 @@ const (
 	// backgroundLimit replaces portLimit for frames that can wait. It leaves room for a whole start.
 	backgroundLimit = 6
 
-	// startFrames is what a start adds in its first second: weft's announcement, the engine's, and the container's
-	// request for its gateway. Docker 28 and later repeat their announcement after one and two seconds.
-	startFrames = 3
+	// quietTime is the pause in the probes of starts after which a burst counts as over, and frames that can wait are sent.
+	quietTime = 300 * time.Millisecond
+	// spareFrames must remain free for other containers' probes after an announcement that could also wait.
+	spareFrames = 2
+
 	// startDelay is the time that the engine is given to set the container's interface up.
 	startDelay      = 300 * time.Millisecond
 	firstSecond     = startDelay + time.Second
@@ -42,7 +45,7 @@ const (
 	urgentAnnouncement frameKind = iota
 	knownProbe                   // the only frame for a known address
 	earlyProbe                   // a frame of a whole probe, except the last
-	lastProbe                    // the frame after which the container starts
+	lastProbe                    // the frame of a whole or split probe after which the container starts
 	backgroundAnnouncement
 	backgroundProbe // a frame for a container that runs already
 )
@@ -69,12 +72,18 @@ func (r *RateLimit) queueFor(a netip.Addr) *frameQueue {
 	return &r.neighborDiscovery
 }
 
-// Starting notes that the engine is about to set up the interface of the container with an address.
-func (r *RateLimit) Starting(a netip.Addr) {
+// Starting notes that the engine is about to set up the interface of the container with an address. It reports whether
+// the first announcement is due now, and if so, keeps room for it.
+func (r *RateLimit) Starting(a netip.Addr, s datapath.Start) (announceNow bool) {
 	q := r.queueFor(a)
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.expectStartLocked(a)
+	start := q.expectStartLocked(a, s)
+	if s.Announce == datapath.AnnounceUnlessBusy {
+		own, atPort := q.countWithNextFrameLocked()
+		start.announcementDue = own+spareFrames <= ownLimit && atPort+spareFrames <= portLimit
+	}
+	return start.announcementDue
 }
 
 // Announce calls send when an announcement of the address is allowed. If send fails, no frame is counted.
@@ -92,12 +101,15 @@ type frameQueue struct {
 	waiting []*queuedFrame
 	sent    []time.Time
 	starts  map[netip.Addr]*containerStart
+	// lastProbed is when the last frame was sent for which a container has waited.
+	lastProbed time.Time
 }
 
 type queuedFrame struct {
 	kind  frameKind
 	addr  netip.Addr
 	due   time.Time
+	start datapath.Start // start follows a knownProbe or a lastProbe
 	send  func() error
 	first chan struct{} // first signals that the frame has become the first of the queue
 }
@@ -105,8 +117,28 @@ type queuedFrame struct {
 // containerStart stands for the frames that a start causes. They are estimated rather than captured: otherwise a
 // container that scans the LAN would keep all others from starting.
 type containerStart struct {
-	at        time.Time
-	announced bool // whether weft has sent its own announcement, which then counts as sent
+	at              time.Time
+	engineSilent    bool
+	announcementDue bool // whether room is kept for weft's announcement; once that is sent, it counts as sent
+}
+
+func newContainerStart(s datapath.Start) *containerStart {
+	return &containerStart{at: time.Now(), engineSilent: s.EngineSilent, announcementDue: s.Announce == datapath.AnnounceAtStart}
+}
+
+// frames returns the most frames that the start adds to any second that includes this moment.
+func (s *containerStart) frames() (count int) {
+	if !s.engineSilent {
+		count++ // Docker 28 and later announce the address at once, and after one and two seconds.
+	}
+	if time.Since(s.at) >= firstSecond {
+		return count
+	}
+	count++ // The container asks for its gateway.
+	if s.announcementDue {
+		count++
+	}
+	return count
 }
 
 // sendInTurn waits until a frame is the first of the queue and within the limits, and sends it.
@@ -117,7 +149,7 @@ func (q *frameQueue) sendInTurn(ctx context.Context, f *queuedFrame) error {
 		var recheck <-chan time.Time
 		q.mu.Lock()
 		if q.waiting[0] == f {
-			if q.allowsLocked(f.kind) {
+			if q.allowsLocked(f) {
 				defer q.mu.Unlock()
 				return q.sendLocked(f)
 			}
@@ -153,39 +185,34 @@ func (q *frameQueue) remove(f *queuedFrame) {
 }
 
 // allowsLocked reports whether a frame may be sent now.
-func (q *frameQueue) allowsLocked(kind frameKind) bool {
-	q.sent = slices.DeleteFunc(q.sent, func(at time.Time) bool { return time.Since(at) >= rateWindow })
-	own := len(q.sent) + 1
+func (q *frameQueue) allowsLocked(f *queuedFrame) bool {
+	own, atPort := q.countWithNextFrameLocked()
 	if own > ownLimit {
 		return false
 	}
-	atPort := own + q.framesOfStartsLocked()
-	switch kind {
+	switch f.kind {
 	case earlyProbe:
 		return atPort <= portLimit
 	case lastProbe:
-		return atPort+startFrames <= portLimit
+		return atPort+newContainerStart(f.start).frames() <= portLimit
 	case backgroundAnnouncement, backgroundProbe:
-		return atPort <= backgroundLimit
+		return atPort <= backgroundLimit && time.Since(q.lastProbed) >= quietTime
 	case urgentAnnouncement, knownProbe:
 	}
 	return true
 }
 
-// framesOfStartsLocked returns the most frames that recent starts add to any second that includes this moment.
-func (q *frameQueue) framesOfStartsLocked() (count int) {
+// countWithNextFrameLocked returns the most frames in any second that includes this moment, if one more is sent now:
+// weft's own, and all at the switch port.
+func (q *frameQueue) countWithNextFrameLocked() (own, atPort int) {
+	q.sent = slices.DeleteFunc(q.sent, func(at time.Time) bool { return time.Since(at) >= rateWindow })
 	maps.DeleteFunc(q.starts, func(_ netip.Addr, s *containerStart) bool { return time.Since(s.at) >= engineAnnounces })
+	own = len(q.sent) + 1
+	atPort = own
 	for _, s := range q.starts {
-		switch {
-		case time.Since(s.at) >= firstSecond:
-			count++
-		case s.announced:
-			count += startFrames - 1
-		default:
-			count += startFrames
-		}
+		atPort += s.frames()
 	}
-	return count
+	return own, atPort
 }
 
 func (q *frameQueue) sendLocked(f *queuedFrame) error {
@@ -194,20 +221,24 @@ func (q *frameQueue) sendLocked(f *queuedFrame) error {
 	}
 	q.sent = append(q.sent, time.Now())
 	switch f.kind {
+	case earlyProbe:
+		q.lastProbed = time.Now()
 	case knownProbe, lastProbe:
-		q.expectStartLocked(f.addr)
+		q.lastProbed = time.Now()
+		q.expectStartLocked(f.addr, f.start)
 	case urgentAnnouncement, backgroundAnnouncement:
 		if s := q.starts[f.addr]; s != nil {
-			s.announced = true
+			s.announcementDue = false
 		}
-	case earlyProbe, backgroundProbe:
+	case backgroundProbe:
 	}
 	return nil
 }
 
-func (q *frameQueue) expectStartLocked(a netip.Addr) {
+func (q *frameQueue) expectStartLocked(a netip.Addr, s datapath.Start) *containerStart {
 	if q.starts == nil {
 		q.starts = map[netip.Addr]*containerStart{}
 	}
-	q.starts[a] = &containerStart{at: time.Now()}
+	q.starts[a] = newContainerStart(s)
+	return q.starts[a]
 }

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/testutil/frametest"
 )
 
@@ -20,8 +21,9 @@ type switchPort struct {
 	limit   RateLimit
 	running sync.WaitGroup
 
-	mu       sync.Mutex
-	own, all []time.Time
+	mu               sync.Mutex
+	own, all         []time.Time
+	announcedAtStart int
 }
 
 func (p *switchPort) send() error {
@@ -39,25 +41,30 @@ func (p *switchPort) sendInTurn(kind frameKind, a netip.Addr, requested time.Tim
 	}
 }
 
-// start sends the frames of a container's start, and returns how long its probe took. The engine announces the address
-// three times, and the container asks for its gateway.
-func (p *switchPort) start(network, host int, known bool) time.Duration {
+// start sends the frames of a container's start, and returns how long its probe took. The container asks for its
+// gateway, and the engine announces the address three times unless it is silent.
+func (p *switchPort) start(network, host int, probe datapath.Probe) time.Duration {
 	a := netip.AddrFrom4([4]byte{10, 0, byte(network), byte(host)})
 	requested := time.Now()
-	frames, wait, first := []frameKind{earlyProbe, earlyProbe, lastProbe}, ProbeInterval, urgentAnnouncement
-	if known {
-		frames, wait, first = []frameKind{knownProbe}, ProbeInterval/shortWaitDivisor, backgroundAnnouncement
+	p.probe(a, probe, requested)
+	first := backgroundAnnouncement
+	if p.limit.Starting(a, probe.Start) {
+		first = urgentAnnouncement
 	}
-	for _, kind := range frames {
-		p.sendInTurn(kind, a, requested)
-		time.Sleep(wait)
-	}
-	p.limit.Starting(a)
 	up := time.Now().Add(startDelay / 2)
 	p.mu.Lock()
-	p.all = append(p.all, up, up, up.Add(time.Second), up.Add(2*time.Second))
+	p.all = append(p.all, up)
+	if !probe.Start.EngineSilent {
+		p.all = append(p.all, up, up.Add(time.Second), up.Add(2*time.Second))
+	}
+	if first == urgentAnnouncement {
+		p.announcedAtStart++
+	}
 	p.mu.Unlock()
 	p.running.Go(func() {
+		if probe.Part == datapath.FirstFrame {
+			p.probe(a, datapath.Probe{Part: datapath.RemainingFrames}, time.Time{})
+		}
 		for _, kind := range []frameKind{first, backgroundAnnouncement, backgroundAnnouncement} {
 			p.sendInTurn(kind, a, time.Now())
 			time.Sleep(time.Second)
@@ -66,35 +73,112 @@ func (p *switchPort) start(network, host int, known bool) time.Duration {
 	return time.Since(requested)
 }
 
+func (p *switchPort) probe(a netip.Addr, probe datapath.Probe, requested time.Time) {
+	frames, wait := probeFrames(probe, ProbeInterval)
+	for _, kind := range frames {
+		f := &queuedFrame{kind: kind, addr: a, due: requested, start: probe.Start, send: p.send}
+		if err := p.limit.queueFor(a).sendInTurn(p.t.Context(), f); err != nil {
+			p.t.Error(err)
+		}
+		time.Sleep(wait)
+	}
+}
+
+var (
+	knownAddress = datapath.Probe{Known: true, Start: datapath.Start{Announce: datapath.AnnounceLater}}
+	movedAddress = datapath.Probe{Start: datapath.Start{Announce: datapath.AnnounceAtStart}}
+	newAddress   = datapath.Probe{Start: datapath.Start{Announce: datapath.AnnounceUnlessBusy}}
+	afterReboot  = datapath.Probe{Part: datapath.FirstFrame, Start: datapath.Start{Announce: datapath.AnnounceLater}}
+)
+
+func withSilentEngine(p datapath.Probe) datapath.Probe {
+	p.Start.EngineSilent = true
+	return p
+}
+
 func TestConcurrentNewContainersStayWithinARPInspectionLimit(t *testing.T) {
-	for _, networks := range []int{1, 2, 5, 20} {
-		t.Run(fmt.Sprint(networks, " networks"), func(t *testing.T) {
+	silent := []datapath.Probe{withSilentEngine(movedAddress), withSilentEngine(newAddress), withSilentEngine(afterReboot)}
+	all := append([]datapath.Probe{movedAddress, newAddress, afterReboot}, silent...)
+	for name, probes := range map[string][]datapath.Probe{
+		"moved": all[:1], "new": all[1:2], "after a reboot": all[2:3],
+		"moved, silent engine": silent[:1], "new, silent engine": silent[1:2], "after a reboot, silent engine": silent[2:],
+		"mixed": all,
+	} {
+		for _, networks := range []int{1, 2, 5, 20} {
+			t.Run(fmt.Sprintf("%s, %d networks", name, networks), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { startOnNetworks(t, networks, probes) })
+			})
+		}
+	}
+}
+
+// startOnNetworks starts 60 containers, on each network one after the other. They take the probes in turn.
+func startOnNetworks(t *testing.T, networks int, probes []datapath.Probe) {
+	t.Helper()
+	p := &switchPort{t: t}
+	for network := range networks {
+		p.running.Go(func() {
+			for host := range 60 / networks {
+				const twoCalls = 19 * time.Second // the address request and CreateEndpoint
+				if took := p.start(network, host, probes[(network+host)%len(probes)]); took > twoCalls {
+					t.Errorf("a probe took %s", took)
+				}
+			}
+		})
+	}
+	p.running.Wait()
+	if own, all := frametest.PeakPerSecond(p.own), frametest.PeakPerSecond(p.all); own > 10 || all > 15 {
+		t.Errorf("%d frames of weft's in a second, and %d in all; want at most 10 and 15", own, all)
+	}
+}
+
+func TestTwentyStartsWaitOnlyForTheFramesThatAreSent(t *testing.T) {
+	for name, c := range map[string]struct {
+		probe datapath.Probe
+		limit time.Duration
+	}{
+		"new":            {withSilentEngine(newAddress), 7 * time.Second},
+		"after a reboot": {withSilentEngine(afterReboot), 3 * time.Second},
+		"known":          {withSilentEngine(knownAddress), 1300 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := &switchPort{t: t}
-				for network := range networks {
-					p.running.Go(func() {
-						for host := range 60 / networks {
-							const twoCalls = 19 * time.Second // the address request and CreateEndpoint
-							if took := p.start(network, host, false); took > twoCalls {
-								t.Errorf("a probe took %s", took)
-							}
-						}
-					})
+				var took time.Duration
+				for host := range 20 {
+					took += p.start(0, host, c.probe)
+				}
+				if took > c.limit {
+					t.Errorf("the probes took %s, want at most %s", took, c.limit)
 				}
 				p.running.Wait()
-				if own, all := frametest.PeakPerSecond(p.own), frametest.PeakPerSecond(p.all); own > 10 || all > 15 {
-					t.Errorf("%d frames of weft's in a second, and %d in all; want at most 10 and 15", own, all)
-				}
 			})
 		})
 	}
 }
 
+func TestRateLimitDoesNotDelayContainersThatStartInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const containers = 10
+		p := &switchPort{t: t}
+		for host := range containers {
+			if took := p.start(0, host, withSilentEngine(newAddress)); took != 3*ProbeInterval {
+				t.Errorf("probe %d took %s", host, took)
+			}
+			time.Sleep(700 * time.Millisecond)
+		}
+		p.running.Wait()
+		if p.announcedAtStart != containers {
+			t.Errorf("%d of %d addresses were announced at the start", p.announcedAtStart, containers)
+		}
+	})
+}
+
 func TestRateLimitDoesNotDelayOneContainer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &switchPort{t: t}
-		if took := p.start(0, 1, false); took != 3*ProbeInterval {
-			t.Errorf("the probe took %s", took)
+		if took := p.start(0, 1, newAddress); took != 3*ProbeInterval || p.announcedAtStart != 1 {
+			t.Errorf("the probe took %s, and %d announcements came at the start", took, p.announcedAtStart)
 		}
 		p.running.Wait()
 	})
@@ -105,11 +189,11 @@ func TestKnownContainersDoNotStarveWholeProbe(t *testing.T) {
 		p := &switchPort{t: t}
 		p.running.Go(func() {
 			for host := range 200 {
-				p.start(0, host, true)
+				p.start(0, host, knownAddress)
 			}
 		})
 		time.Sleep(5 * time.Second)
-		if took := p.start(1, 1, false); took > 9*time.Second {
+		if took := p.start(1, 1, newAddress); took > 9*time.Second {
 			t.Errorf("the probe took %s", took)
 		}
 		p.running.Wait()

@@ -63,6 +63,15 @@ func (al *Allocator) Returned(since time.Time) (out []Release) {
 	return out
 }
 
+// HeldAtShutdown reports whether a container had an address until the last process ended, and the engine is still
+// starting its containers.
+func (al *Allocator) HeldAtShutdown(a netip.Addr, now time.Time) bool {
+	if now.Sub(al.started) >= startedTime {
+		return false
+	}
+	return slices.ContainsFunc(al.releases, func(r Release) bool { return r.Address == a && r.start })
+}
+
 // RecentlyReleased returns the available addresses that this host's containers have released lately or at the last
 // shutdown, in ascending order. It includes those that are in quarantine because the engine released them at its start.
 func (al *Allocator) RecentlyReleased() (list []netip.Addr) {
