@@ -27,6 +27,7 @@ networks:
       mode: macvlan
       parent: auto # the interface in that subnet; or eth0, eth0.10 (VLAN 10)
       host_access: "true"
+      com.docker.network.advertise_addr_nmsgs: "0" # faster starts
     ipam:
       driver: weft:latest
       config:

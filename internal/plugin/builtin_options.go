@@ -19,3 +19,8 @@ const (
 	OptionGateway6          = "com.docker.network.bridge.gateway_mode_ipv6"
 	OptionTrusted           = "com.docker.network.bridge.trusted_host_interfaces"
 )
+
+// NoAnnouncements is the value of OptionAdvertiseCount that weft's commands give to LAN networks. For a remote driver, the
+// engine's ARP announcements are for 0.0.0.0: they tell nobody anything, but count against a switch's limit. weft sends
+// its own, for both IP families.
+const NoAnnouncements = "0"

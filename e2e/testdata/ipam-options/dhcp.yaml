@@ -16,6 +16,7 @@ networks:
       mode: macvlan
       parent: ${PARENT:-eth0}
       host_access: "true"
+      com.docker.network.advertise_addr_nmsgs: "0" # faster starts
     ipam:
       driver: weft:latest
       options:

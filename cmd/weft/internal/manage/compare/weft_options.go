@@ -21,6 +21,7 @@ func (n Network) WeftOptions() map[string]string {
 	}
 	if n.Driver != "bridge" {
 		options["mode"] = n.Driver
+		options[plugin.OptionAdvertiseCount] = cmp.Or(n.Options[plugin.OptionAdvertiseCount], plugin.NoAnnouncements)
 	}
 	if n.Driver == "bridge" && !n.Internal {
 		options[record.OptionMasqueradeBridges] = "true"

@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/lanlink"
+	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/slaac"
 )
 
@@ -101,6 +102,7 @@ func (c Command) planLAN(r Request) (network, lan, error) {
 		setDefault(n.options, "mode", "ipvlan")
 	}
 	setDefault(n.options, "mode", "macvlan")
+	setDefault(n.options, plugin.OptionAdvertiseCount, plugin.NoAnnouncements)
 	if l.subnet.IsValid() {
 		setDefault(n.options, "host_access", "true")
 	}

@@ -64,6 +64,7 @@ networks:
   lan:
     driver: weft
     driver_opts:
+      com.docker.network.advertise_addr_nmsgs: "0"
       mode: macvlan
     ipam:
       driver: weft

@@ -102,6 +102,9 @@ func (n network) onDocker() network {
 		ofLAN := slices.Contains([]string{"parent", "macvlan_mode", "ipvlan_mode", "ipvlan_flag"}, option)
 		return !ofLAN && !strings.HasPrefix(option, plugin.OptionPrefix)
 	})
+	if onLAN(n.compared()) && to.Options[plugin.OptionAdvertiseCount] == plugin.NoAnnouncements {
+		delete(to.Options, plugin.OptionAdvertiseCount) // Docker's drivers have no other announcements.
+	}
 	delete(to.Labels, addressesLabel)
 	return to
 }
