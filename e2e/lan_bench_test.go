@@ -12,6 +12,9 @@ import (
 	"github.com/weftnet/weft/e2e/internal/parity"
 )
 
+// engineSilent is the option that `weft network create --lan` gives to every network.
+const engineSilent = "com.docker.network.advertise_addr_nmsgs=0"
+
 // lanArgs returns the arguments for a network on the tests' LAN, with a free range.
 func lanArgs(ipRange string, more ...string) []string {
 	return append([]string{"-o", "parent=lan0", "--subnet", "198.51.100.0/24", "--ip-range", ipRange, "--gateway", harness.Client4}, more...)

@@ -34,6 +34,12 @@ var limitedBenchmarks = []struct {
 	{"lan", BenchmarkStartAgainOnLAN, []limit.Limit{
 		limit.AtMost(1.35, "start of a known container on a LAN with DHCP"),
 	}},
+	{"lan-many", BenchmarkStartTwentyOnLAN, []limit.Limit{
+		limit.AtMost(4, "20 containers on a LAN: new addresses"),
+		limit.AtMost(1.8, "20 containers on a LAN: addresses from a range, after a reboot"),
+		limit.AtMost(1.35, "20 containers on a LAN: known addresses"),
+		limit.AtMost(14, "20 containers on a LAN: most ARP frames in a second"),
+	}},
 	{"connect", BenchmarkConnect, []limit.Limit{
 		limit.AtMost(0.7, "bridge: connect and disconnect"),
 	}},

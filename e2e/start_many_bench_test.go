@@ -44,10 +44,11 @@ func BenchmarkStartMany(b *testing.B) {
 	e.InstallPlugin(b, "LOG_LEVEL=info")
 	server := e.LAN.DHCPHome(b)
 	e.Net(b, "ip", "addr", "add", "192.168.178.2/24", "dev", "lan0")
-	e.LeaseNetwork(b, "DHCP", "lan0", onMacvlan...)
+	e.LeaseNetwork(b, "DHCP", "lan0", append([]string{"-o", engineSilent}, onMacvlan...)...)
 	for name, net := range map[string]string{"range": "192.168.179.", "large": "192.168.180."} {
 		e.Net(b, "ip", "addr", "add", net+"2/24", "dev", "lan0")
-		e.WeftNetwork(b, name, "-o", "mode=macvlan", "-o", "parent=lan0", "--subnet", net+"0/24", "--gateway", net+"1", "--aux-address", "host="+net+"2")
+		e.WeftNetwork(b, name, "-o", "mode=macvlan", "-o", "parent=lan0", "-o", engineSilent,
+			"--subnet", net+"0/24", "--gateway", net+"1", "--aux-address", "host="+net+"2")
 	}
 	e.Must(b, "network", "create", "-d", "macvlan", "-o", "parent=lan0", "--subnet", "192.168.181.0/24", "builtin")
 
@@ -67,6 +68,42 @@ func BenchmarkStartMany(b *testing.B) {
 		}
 	})
 	b.Run("100", e.hundredOnLAN)
+	e.RemoveAll(b)
+	e.CheckClean(b)
+}
+
+// BenchmarkStartTwentyOnLAN starts 20 containers with addresses from a range at once, and as many on the built-in
+// macvlan: new ones, the same again, and the same after a reboot.
+func BenchmarkStartTwentyOnLAN(b *testing.B) {
+	const turns, count = 3, 20
+	e := &startBench{Engine: harness.NewEngine(b, nil)}
+	e.InstallPlugin(b, "LOG_LEVEL=info")
+	e.WeftNetwork(b, "ours", lanArgs("198.51.100.128/25", "-o", "mode=macvlan", "-o", engineSilent)...)
+	e.Must(b, "network", "create", "-d", "macvlan", "-o", "parent=lan0", "--subnet", "192.168.181.0/24", "theirs")
+	e.port = e.LAN.CaptureARP(b, e.Machine)
+	kinds := []string{"new addresses", "known addresses", "addresses from a range, after a reboot"}
+	const fresh, known, rebooted = 0, 1, 2
+	ours, theirs := make([]lanStarts, len(kinds)), make([]lanStarts, len(kinds))
+	for b.Loop() {
+		for range turns {
+			builtin, weft := e.create(b, "theirs", count, ""), e.create(b, "ours", count, "")
+			e.startOnLAN(b, builtin, &theirs[fresh])
+			e.startOnLAN(b, builtin, &theirs[known])
+			e.startOnLAN(b, weft, &ours[fresh])
+			e.startOnLAN(b, weft, &ours[known])
+			// The containers have stopped only a moment ago, as at a shutdown.
+			e.Stop(b)
+			e.Boot(b)
+			e.port = e.LAN.CaptureARP(b, e.Machine)
+			e.startOnLAN(b, weft, &ours[rebooted])
+			e.startOnLAN(b, builtin, &theirs[rebooted])
+		}
+	}
+	for i, kind := range kinds {
+		what := "20 containers on a LAN: " + kind
+		harness.Figure(what, noteLANStarts(b, what, ours[i], theirs[i]))
+	}
+	harness.Figure("20 containers on a LAN: most ARP frames in a second", float64(max(ours[fresh].allARP, ours[known].allARP, ours[rebooted].allARP)))
 	e.RemoveAll(b)
 	e.CheckClean(b)
 }
@@ -125,7 +162,7 @@ func BenchmarkStartAgainOnLAN(b *testing.B) {
 	e.InstallPlugin(b, "LOG_LEVEL=info")
 	e.LAN.DHCPHome(b)
 	e.Net(b, "ip", "addr", "add", "192.168.178.2/24", "dev", "lan0")
-	e.LeaseNetwork(b, "ours", "lan0", onMacvlan...)
+	e.LeaseNetwork(b, "ours", "lan0", append([]string{"-o", engineSilent}, onMacvlan...)...)
 	e.Must(b, "network", "create", "-d", "macvlan", "-o", "parent=lan0", "--subnet", "192.168.181.0/24", "theirs")
 	ours, theirs := e.create(b, "ours", 1, ""), e.create(b, "theirs", 1, "")
 	start := map[*startGroup][]time.Duration{}
