@@ -3,13 +3,13 @@ package main
 import (
 	"cmp"
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/optionspec"
 )
@@ -18,7 +18,7 @@ import (
 const quickTimeout = 2 * time.Second
 
 // usageWord matches a placeholder or a literal in an argument of a usage line: TO in TO[:PORT], or on and off in on|off.
-var usageWord = regexp.MustCompile(`(?:^\[?|\|)([A-Z=]+|[a-z]+)`)
+var usageWord = lazyregexp.New(`(?:^\[?|\|)([A-Z=]+|[a-z]+)`)
 
 // addCompletion lets the shell complete the arguments of all commands below c, as their usage lines name them.
 func (p program) addCompletion(c *cobra.Command) {
@@ -65,7 +65,7 @@ func usageArgument(c *cobra.Command, position int) string {
 // complete returns the values for an argument of a usage line that begin with what is typed.
 func (p program) complete(ctx context.Context, argument, typed string) (values []string, directive cobra.ShellCompDirective) {
 	directive = cobra.ShellCompDirectiveNoFileComp
-	for _, match := range usageWord.FindAllStringSubmatch(argument, -1) {
+	for _, match := range usageWord().FindAllStringSubmatch(argument, -1) {
 		switch word := match[1]; word {
 		case "FILE", "LIST":
 			return nil, cobra.ShellCompDirectiveDefault

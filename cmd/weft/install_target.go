@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,6 +12,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -53,14 +53,14 @@ func (t installTarget) choiceAdvice(command string) string {
 	return "choose a plugin's name with --plugin"
 }
 
-var pluginNameSyntax = regexp.MustCompile(`^[a-z0-9][a-z0-9_.:/-]*(:[\w.-]+)?$`)
+var pluginNameSyntax = lazyregexp.New(`^[a-z0-9][a-z0-9_.:/-]*(:[\w.-]+)?$`)
 
 // installTargetFlags adds --plugin and --bin-dir. It returns a function that finds the target once they are parsed.
 func (p program) installTargetFlags(c *cobra.Command) func() (installTarget, error) {
 	name := c.Flags().String("plugin", "weft", "the plugin's name in docker plugin ls")
 	binDir := c.Flags().String("bin-dir", "", "directory of the command weft (default /usr/local/bin; with rootless Docker ~/.local/bin)")
 	return func() (installTarget, error) {
-		if !pluginNameSyntax.MatchString(*name) {
+		if !pluginNameSyntax().MatchString(*name) {
 			return installTarget{}, usageErrorf("--plugin %s: not a name for a plugin; write it in lower case, as weft-swarm", steps.Masked(*name))
 		}
 		if strings.HasPrefix(*binDir, "~") {

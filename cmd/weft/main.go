@@ -120,7 +120,7 @@ func (p program) dockerClient() (docker.Client, error) {
 func run(ctx context.Context, args []string, p program) int {
 	p = p.withStatusLine()
 	p.out, p.err = layout.Wrapping(p.out), layout.Wrapping(p.err)
-	root, started := p.commands(), false //nolint:contextcheck // Subcommands get the context from the root command.
+	root, started := p.commandsFor(args), false //nolint:contextcheck // Subcommands get the context from the root command.
 	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
 		started = true
 		ctx = p.startStatusLine(ctx, c)
@@ -200,8 +200,19 @@ func inspectsOrManages(c *cobra.Command) bool {
 	return group == groupLook || group == groupChange
 }
 
-// commands returns the tree of commands.
-func (p program) commands() *cobra.Command {
+// commandsFor returns the commands that a command line needs. The plugin would keep the whole tree in memory while it
+// runs, so it gets only its own.
+func (p program) commandsFor(args []string) *cobra.Command {
+	if len(args) == 0 || args[0] != "serve" {
+		return p.commands()
+	}
+	root := p.rootCommand()
+	root.AddCommand(p.serve())
+	return root
+}
+
+// rootCommand returns the command weft without subcommands.
+func (p program) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "weft COMMAND",
 		Short: "networks and addresses for containers",
@@ -213,6 +224,12 @@ needs root. It exits with 1 if it failed or found a problem, and with 2 if its a
 	wrapHelp(root)
 	addVersionFlag(root)
 	root.SetFlagErrorFunc(flagError)
+	return root
+}
+
+// commands returns the tree of commands.
+func (p program) commands() *cobra.Command {
+	root := p.rootCommand()
 	root.AddGroup(
 		&cobra.Group{ID: groupLook, Title: "Inspect:"},
 		&cobra.Group{ID: groupChange, Title: "Manage:"},

@@ -6,14 +6,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
 // pageReference matches a page of the manual in a message, with the character before it.
-var pageReference = regexp.MustCompile(`[ (]docs/[a-z/-]+\.md`)
+var pageReference = lazyregexp.New(`[ (]docs/[a-z/-]+\.md`)
 
 // ownManual returns the directory that has the docs/ of this program, or "".
 func ownManual() string {
@@ -35,7 +35,7 @@ func (p program) manualHelp() string {
 // withPagePaths replaces references such as docs/lan.md with their paths on this host. A name that the manual lacks
 // stays, because it may be a file of the user.
 func (p program) withPagePaths(text string) string {
-	return pageReference.ReplaceAllStringFunc(text, func(match string) string {
+	return pageReference().ReplaceAllStringFunc(text, func(match string) string {
 		before, page := match[:1], filepath.Join(p.manualDir, match[1:])
 		if _, err := os.Stat(page); err != nil {
 			return match

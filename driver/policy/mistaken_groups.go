@@ -2,11 +2,11 @@ package policy
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Any word that is no keyword is a group, so a rule with another firewall's keyword, or with the name of a site, matches
@@ -24,7 +24,7 @@ var synonyms = map[string]string{
 var ambiguousSynonyms = map[string]string{"extern": "internet", "external": "internet", "outside": "internet", "public": "internet"}
 
 // siteName matches a name that ends like a top-level domain. A group such as api.v2 does not.
-var siteName = regexp.MustCompile(`\.([a-z]{2,}|xn--[a-z0-9-]+)$`)
+var siteName = lazyregexp.New(`\.([a-z]{2,}|xn--[a-z0-9-]+)$`)
 
 // isSitePattern reports whether a word is a site in a form that no group can have: a URL, or a name with a wildcard or a
 // final dot.
@@ -33,7 +33,7 @@ func isSitePattern(word string) bool {
 		return true
 	}
 	name, absolute := strings.CutSuffix(word, ".")
-	return (absolute || strings.HasPrefix(name, "*.")) && siteName.MatchString(name)
+	return (absolute || strings.HasPrefix(name, "*.")) && siteName().MatchString(name)
 }
 
 // CheckGroupNames returns an error for the first rule with a group that was probably meant as a keyword or a site.
@@ -53,7 +53,7 @@ func (p Policy) CheckGroupNames() error {
 
 // IsPlainGroup reports whether every rule of a new policy can have a word as a group.
 func IsPlainGroup(word string) bool {
-	return CanAllow(word) && ambiguousSynonyms[word] == "" && !siteName.MatchString(word)
+	return CanAllow(word) && ambiguousSynonyms[word] == "" && !siteName().MatchString(word)
 }
 
 // CanAllow reports whether the allow rules of a new policy can have a word as a group.
@@ -63,7 +63,7 @@ func CanAllow(word string) bool {
 
 func (r Rule) checkDenyGroups() error {
 	for _, peer := range r.To {
-		if siteName.MatchString(peer.Group) {
+		if siteName().MatchString(peer.Group) {
 			return fmt.Errorf("%q would be a group of containers, and block no site; deny the site's addresses, "+
 				"or list the allowed sites in the option egress_allow; if it is a group, name it without dots", peer.Group)
 		}

@@ -4,11 +4,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Parse reads a whole policy, as String writes it and hosts advertise it: the options policy=… and egress_policy=…, and
@@ -80,9 +80,9 @@ type fileReader struct {
 var (
 	// keywordAndValue matches "policy=closed", "policy = closed", "policy: closed" and "allow web -> db". A colon must
 	// follow the keyword directly, because an IPv6 address can begin with a colon.
-	keywordAndValue = regexp.MustCompile(`(?is)^(policy|egress_policy|allow|deny)(?:\s*=|:|\s|$)\s*(.*)$`)
+	keywordAndValue = lazyregexp.New(`(?is)^(policy|egress_policy|allow|deny)(?:\s*=|:|\s|$)\s*(.*)$`)
 	// otherOption matches the start of an option with any name.
-	otherOption = regexp.MustCompile(`^([\w-]+)\s*=`)
+	otherOption = lazyregexp.New(`^([\w-]+)\s*=`)
 )
 
 // readLine reads statements with semicolons between them. A rule without allow or deny belongs to the keyword before it.
@@ -96,7 +96,7 @@ func (r *fileReader) readLine(line string) error {
 			continue
 		}
 		inRules := keyword == "allow" || keyword == "deny"
-		match := keywordAndValue.FindStringSubmatch(statement)
+		match := keywordAndValue().FindStringSubmatch(statement)
 		value := statement
 		switch {
 		case match != nil && (!inRules || !continuesSide(match[2])):
@@ -121,15 +121,15 @@ func continuesSide(text string) bool {
 }
 
 // quotedValue matches a line whose value has quotes, as in a Compose file.
-var quotedValue = regexp.MustCompile(`^(\s*\w+\s*[=:]?\s*)(?:"([^"]*)"|'([^']*)')\s*$`)
+var quotedValue = lazyregexp.New(`^(\s*\w+\s*[=:]?\s*)(?:"([^"]*)"|'([^']*)')\s*$`)
 
-func unquoteValue(line string) string { return quotedValue.ReplaceAllString(line, "$1$2$3") }
+func unquoteValue(line string) string { return quotedValue().ReplaceAllString(line, "$1$2$3") }
 
 func unknownStatement(statement string) error {
 	if err := input.Typography(statement); err != nil {
 		return err
 	}
-	if match := otherOption.FindStringSubmatch(statement); match != nil {
+	if match := otherOption().FindStringSubmatch(statement); match != nil {
 		return fmt.Errorf("%q is not a policy option; write policy=closed or egress_policy=none", clip(match[1]))
 	}
 	word := strings.Fields(statement)[0]

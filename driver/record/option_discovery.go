@@ -2,10 +2,10 @@ package record
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Discovery says what the host relays between a bridge network and the LAN.
@@ -28,7 +28,7 @@ const (
 
 const maxDiscoveryTypes = 200
 
-var serviceType = regexp.MustCompile(`^(_[a-z0-9_-]{1,62}\._(tcp|udp)|[a-z][a-z0-9_-]{0,63})$`)
+var serviceType = lazyregexp.New(`^(_[a-z0-9_-]{1,62}\._(tcp|udp)|[a-z][a-z0-9_-]{0,63})$`)
 
 // On reports whether anything is relayed.
 func (d Discovery) On() bool { return d.MDNS || d.SSDP || d.WOL }
@@ -65,7 +65,7 @@ func setDiscovery(s *settings, v string) error {
 func setDiscoveryTypes(s *settings, v string) error {
 	for _, word := range entries(input.Words, v) {
 		t := strings.ToLower(word)
-		if !serviceType.MatchString(t) {
+		if !serviceType().MatchString(t) {
 			return fmt.Errorf("%q is not a service type; write it as _ipp._tcp (mDNS) or MediaServer (SSDP), or write default or all", Clip(word))
 		}
 		s.Discovery.Types = append(s.Discovery.Types, t)

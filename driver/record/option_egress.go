@@ -4,13 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Via selects the container through which a network's traffic leaves. At most one field is set.
@@ -43,7 +43,7 @@ func (v Via) ErrNameUnknown() error {
 }
 
 // containerName matches the names that Docker accepts.
-var containerName = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$`)
+var containerName = lazyregexp.New(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}$`)
 
 func setEgress(s *settings, v string) error {
 	kind, name, _ := strings.Cut(v, ":")
@@ -59,7 +59,7 @@ func setEgress(s *settings, v string) error {
 		}
 		s.Via.Group = groups[0]
 	case "container":
-		if !containerName.MatchString(name) {
+		if !containerName().MatchString(name) {
 			return fmt.Errorf("%q is not the name of a container; write it as egress=container:vpn", Clip(name))
 		}
 		s.Via.Container = name

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Rates limit how fast a container receives and sends, and mark what it sends.
@@ -103,15 +104,15 @@ func (r Rates) check() error {
 }
 
 var (
-	rateForm  = regexp.MustCompile(`^([0-9]{1,12}(?:\.[0-9]{1,9})?) ?([kmg]?)bit(?:s|/s|s/s|/sec)?$`)
-	burstForm = regexp.MustCompile(`^([0-9]{1,10}) ?(|b|k|kb|m|mb)$`)
+	rateForm  = lazyregexp.New(`^([0-9]{1,12}(?:\.[0-9]{1,9})?) ?([kmg]?)bit(?:s|/s|s/s|/sec)?$`)
+	burstForm = lazyregexp.New(`^([0-9]{1,10}) ?(|b|k|kb|m|mb)$`)
 )
 
 var rateUnits = map[string]float64{"": 1, "k": 1e3, "m": 1e6, "g": 1e9}
 
 // parseRate parses a rate as tc writes it. It does not accept the unit mbps, which tc reads as megabytes.
 func parseRate(v string) (uint64, error) {
-	m := rateForm.FindStringSubmatch(strings.ToLower(v))
+	m := rateForm().FindStringSubmatch(strings.ToLower(v))
 	if m == nil {
 		return 0, notARate(v)
 	}
@@ -127,7 +128,7 @@ func parseRate(v string) (uint64, error) {
 }
 
 // otherRateForm matches rates whose unit may mean bits or bytes: 10M, 10MB, 10MB/s, 10mbps.
-var otherRateForm = regexp.MustCompile(`^([0-9]{1,12}(?:\.[0-9]{1,9})?) ?([kmg]?)(?:|b|b/s|bps)$`)
+var otherRateForm = lazyregexp.New(`^([0-9]{1,12}(?:\.[0-9]{1,9})?) ?([kmg]?)(?:|b|b/s|bps)$`)
 
 // notARate returns the error for a value that does not match rateForm, with its cause if that is a common one.
 func notARate(v string) error {
@@ -138,7 +139,7 @@ func notARate(v string) error {
 	} else if err == nil && number < minRate {
 		return fmt.Errorf("%q has no unit; %s", Clip(v), advice)
 	}
-	if m := otherRateForm.FindStringSubmatch(lower); m != nil {
+	if m := otherRateForm().FindStringSubmatch(lower); m != nil {
 		number, _ := strconv.ParseFloat(m[1], 64) // the regular expression has validated the number
 		asBytes := strconv.FormatFloat(8*number, 'f', -1, 64)
 		return fmt.Errorf("%q could mean bits or bytes per second; write %s%sbit if you mean bits, or %s%[3]sbit if you mean bytes",
@@ -165,7 +166,7 @@ func formatRate(bits uint64) string {
 
 // parseBurst parses a size as tc writes it: a kb has 1024 bytes.
 func parseBurst(v string) (uint32, error) {
-	m := burstForm.FindStringSubmatch(strings.ToLower(v))
+	m := burstForm().FindStringSubmatch(strings.ToLower(v))
 	if m == nil {
 		return 0, fmt.Errorf("%q is not a size; write bytes as 65536, 64kb or 1mb", Clip(v))
 	}

@@ -3,8 +3,9 @@ package datapath
 import (
 	"fmt"
 	"hash/fnv"
-	"regexp"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // TableName is the default instance's table in the inet family, and the start of other instances'
@@ -32,11 +33,11 @@ type Instance struct {
 }
 
 // instanceName allows no character that nft or iptables would have to quote.
-var instanceName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,14}$`)
+var instanceName = lazyregexp.New(`^[a-z][a-z0-9_]{0,14}$`)
 
 // CheckInstance returns an error if the name is invalid.
 func CheckInstance(name string) error {
-	if instanceName.MatchString(name) {
+	if instanceName().MatchString(name) {
 		return nil
 	}
 	return fmt.Errorf("%q is not a name for an instance; use up to 15 letters a-z, digits and _, a letter first", name[:min(len(name), 32)])

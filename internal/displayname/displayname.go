@@ -9,18 +9,18 @@ package displayname
 
 import (
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"github.com/weftnet/weft/internal/errtext"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
 // reference matches the phrases that Replace can name.
-var reference = regexp.MustCompile(`\b(?:(?:network|endpoint) [0-9a-f]{12}|` + errtext.PublishedFor + `\S+:\d+)\b`)
+var reference = lazyregexp.New(`\b(?:(?:network|endpoint) [0-9a-f]{12}|` + errtext.PublishedFor + `\S+:\d+)\b`)
 
 // Needed reports whether a text refers to a network or a container without its name.
-func Needed(text string) bool { return reference.MatchString(text) }
+func Needed(text string) bool { return reference().MatchString(text) }
 
 // Table holds known names. The zero value is an empty table.
 type Table struct {
@@ -62,7 +62,7 @@ func (t *Table) add(phrase, replacement string) {
 
 // Replace returns text with the names that the table has.
 func (t *Table) Replace(text string) string {
-	return reference.ReplaceAllStringFunc(text, func(phrase string) string {
+	return reference().ReplaceAllStringFunc(text, func(phrase string) string {
 		if named, ok := t.phrases[phrase]; ok {
 			return named
 		}

@@ -11,9 +11,9 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/progress"
 )
 
@@ -44,11 +44,11 @@ type Managed struct {
 // an ID, and returns an unrelated plugin. The IDs in docker plugin ls are longer.
 //
 // Upstream: Docker 29.6.0: daemon/pkg/plugin/store.go, resolvePluginID.
-var shortHexName = regexp.MustCompile(`^[0-9a-f]{1,11}$`)
+var shortHexName = lazyregexp.New(`^[0-9a-f]{1,11}$`)
 
 // Manage looks up a plugin in the engine.
 func (c Client) Manage(ctx context.Context, name string) (*Managed, error) {
-	if shortHexName.MatchString(name) {
+	if shortHexName().MatchString(name) {
 		name += ":latest"
 	}
 	e := c.openSlow(newestAPI)

@@ -3,15 +3,16 @@
 package generatedname
 
 import (
-	"regexp"
 	"strings"
 	"sync"
 
 	"github.com/docker/docker/pkg/namesgenerator"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // composeRun matches the end of a name of `docker compose run`. Compose 1 writes underscores.
-var composeRun = regexp.MustCompile(`[-_]run[-_][0-9a-f]{12}$`)
+var composeRun = lazyregexp.New(`[-_]run[-_][0-9a-f]{12}$`)
 
 // samples is so large that the chance to miss one of the generator's some 350 words is below 1e-15.
 const samples = 10_000
@@ -30,7 +31,7 @@ var words = sync.OnceValues(func() (adjectives, surnames map[string]bool) {
 
 // Match reports whether Docker or Compose has generated a container's name.
 func Match(name string) bool {
-	if strings.Contains(name, "run") && composeRun.MatchString(name) { // the first test spares most names the slower one
+	if strings.Contains(name, "run") && composeRun().MatchString(name) { // the first test spares most names the slower one
 		return true
 	}
 	adjective, surname, ok := strings.Cut(name, "_")

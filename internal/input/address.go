@@ -4,23 +4,24 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"go4.org/netipx"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // addressLike matches three or more parts with dots between them: two numbers, then numbers or the placeholders x and *.
 // A dash and more of the same may follow. Names with two numbers, such as the version 8.4, do not match.
-var addressLike = regexp.MustCompile(`^[0-9]+\.[0-9]+\.[0-9xX*][0-9xX*.-]*$`)
+var addressLike = lazyregexp.New(`^[0-9]+\.[0-9]+\.[0-9xX*][0-9xX*.-]*$`)
 
 // LooksLikeAddress reports whether text is an IP address or a range, or was probably meant as one: 192.168.1,
 // 192.168.1.256, 192.168.1.x. Such a text must not be taken for a name.
 func LooksLikeAddress(text string) bool {
 	text = JoinRanges(strings.TrimSpace(text))
 	_, err := netip.ParseAddr(text)
-	return err == nil || IsRange(text) || addressLike.MatchString(text)
+	return err == nil || IsRange(text) || addressLike().MatchString(text)
 }
 
 // Address reads an IP address without a zone. The error names the usual mistakes.
@@ -38,7 +39,7 @@ func Address(text string) (netip.Addr, error) {
 
 // addressAdvice says what to type instead of text, which is not an IP address.
 func addressAdvice(text string) string {
-	if !addressLike.MatchString(text) {
+	if !addressLike().MatchString(text) {
 		return "write it as 192.168.1.20 or fd00::20"
 	}
 	parts := strings.Split(strings.TrimSuffix(text, "."), ".")

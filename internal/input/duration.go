@@ -3,10 +3,11 @@ package input
 import (
 	"fmt"
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 const (
@@ -24,7 +25,7 @@ var durationUnits = map[string]time.Duration{
 }
 
 // durationTerm matches a number and its unit at the start of a text.
-var durationTerm = regexp.MustCompile(`^([0-9]+(?:\.[0-9]+)?)[ \t]*([a-zA-Z]*)[ \t]*`)
+var durationTerm = lazyregexp.New(`^([0-9]+(?:\.[0-9]+)?)[ \t]*([a-zA-Z]*)[ \t]*`)
 
 // Duration reads what time.ParseDuration reads, and also days and weeks, units in any case or written out, and spaces:
 // 30d, 1w, 720H, "2 days", "1h 30m". Only a duration in Go's own form can be negative.
@@ -38,7 +39,7 @@ func Duration(text string) (time.Duration, error) {
 		return 0, notADuration(text)
 	}
 	for rest := text; rest != ""; {
-		term := durationTerm.FindStringSubmatch(rest)
+		term := durationTerm().FindStringSubmatch(rest)
 		if term == nil {
 			return 0, notADuration(text)
 		}

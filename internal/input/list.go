@@ -1,9 +1,10 @@
 package input
 
 import (
-	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // List splits text at commas and line ends. It trims the entries and drops empty ones, such as after a trailing comma.
@@ -27,12 +28,12 @@ func Words(text string) []string {
 func isListSeparator(r rune) bool { return r == ',' || r == '\n' || r == '\r' }
 
 // spacedRange matches an IPv4 or IPv6 address, a dash with spaces, and the first digit of the range's end.
-var spacedRange = regexp.MustCompile(`(\.[0-9]+|:[0-9a-fA-F]*)[ \t]*-[ \t]*([0-9a-fA-F])`)
+var spacedRange = lazyregexp.New(`(\.[0-9]+|:[0-9a-fA-F]*)[ \t]*-[ \t]*([0-9a-fA-F])`)
 
 // JoinRanges removes the spaces around the dash of address ranges, as in "192.168.1.200 - 192.168.1.220".
 func JoinRanges(text string) string {
 	if !strings.Contains(text, "-") {
 		return text
 	}
-	return spacedRange.ReplaceAllString(text, "$1-$2")
+	return spacedRange().ReplaceAllString(text, "$1-$2")
 }

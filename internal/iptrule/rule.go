@@ -3,9 +3,10 @@ package iptrule
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Rule has the options of a rule in their order, without its comments.
@@ -19,7 +20,7 @@ type Option struct {
 }
 
 // token matches a quoted text or a word.
-var token = regexp.MustCompile(`"(\\.|[^"\\])*"|\S+`)
+var token = lazyregexp.New(`"(\\.|[^"\\])*"|\S+`)
 
 // textFlags take a free text, which may look like a flag. iptables quotes it only if it has special characters.
 var textFlags = []string{"--comment", "--log-prefix", "--nflog-prefix"}
@@ -27,7 +28,7 @@ var textFlags = []string{"--comment", "--log-prefix", "--nflog-prefix"}
 // Parse parses a rule, with or without its -A CHAIN.
 func Parse(line string) (r Rule) {
 	previous := ""
-	for _, word := range token.FindAllString(line, -1) {
+	for _, word := range token().FindAllString(line, -1) {
 		switch {
 		case word == "!":
 		case strings.HasPrefix(word, "-") && !slices.Contains(textFlags, previous):
@@ -42,14 +43,14 @@ func Parse(line string) (r Rule) {
 }
 
 // escaped matches a character that iptables has escaped in a quoted text.
-var escaped = regexp.MustCompile(`\\(.)`)
+var escaped = lazyregexp.New(`\\(.)`)
 
 // Words returns the arguments that make up a rule, with its comments, and without quotes.
 func Words(line string) []string {
-	words := token.FindAllString(line, -1)
+	words := token().FindAllString(line, -1)
 	for i, word := range words {
 		if len(word) > 1 && strings.HasPrefix(word, `"`) && strings.HasSuffix(word, `"`) {
-			words[i] = escaped.ReplaceAllString(word[1:len(word)-1], "$1")
+			words[i] = escaped().ReplaceAllString(word[1:len(word)-1], "$1")
 		}
 	}
 	return words

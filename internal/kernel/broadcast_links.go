@@ -1,13 +1,12 @@
 package kernel
 
 import (
-	"regexp"
-
 	"github.com/weftnet/weft/internal/kernel/rtnl"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // dockerNetworkBridge matches the names that Docker gives to the bridges of user-defined networks.
-var dockerNetworkBridge = regexp.MustCompile(`^br-[0-9a-f]{12}$`)
+var dockerNetworkBridge = lazyregexp.New(`^br-[0-9a-f]{12}$`)
 
 // admitsBroadcasts reports whether UDP broadcasts from a link may reach published ports. Those of internal networks may
 // not. That excludes all networks of other instances, and Docker's user-defined ones, which weft cannot tell from
@@ -26,5 +25,5 @@ func (k *Kernel) admitsBroadcastsFrom(link rtnl.Link) bool {
 	case link.Ours():
 		return link.Kind == "bridge" && !k.firewall.Internal(link.Name)
 	}
-	return !dockerNetworkBridge.MatchString(link.Name)
+	return !dockerNetworkBridge().MatchString(link.Name)
 }

@@ -6,9 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Errors of Choose. Callers add the option that names an interface.
@@ -123,10 +124,10 @@ func IsIPv4Subnet(a netip.Prefix) bool {
 }
 
 // dockerBridge matches the names of Docker's own bridges.
-var dockerBridge = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
+var dockerBridge = lazyregexp.New(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
 
 // IsDockerBridge reports whether a name is one that Docker gives to its own bridges.
-func IsDockerBridge(name string) bool { return dockerBridge.MatchString(name) }
+func IsDockerBridge(name string) bool { return dockerBridge().MatchString(name) }
 
 // eligible reports whether a link can lead to a LAN. A VLAN interface can, whoever created it.
 func (l Link) eligible() bool {

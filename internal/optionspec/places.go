@@ -2,10 +2,10 @@ package optionspec
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
@@ -84,7 +84,7 @@ func (p Place) Find(key string) string {
 // Misplaced returns the rest of a sentence that begins with a key, and says where the key belongs. It returns "" if
 // the key belongs to this place or to none.
 func (p Place) Misplaced(key, value string) string {
-	if p.Find(key) != "" || !plainWord.MatchString(key) {
+	if p.Find(key) != "" || !plainWord().MatchString(key) {
 		return ""
 	}
 	for other := range Plugin + 1 {
@@ -122,11 +122,11 @@ var likelierAdvice = map[string]string{
 }
 
 // plainWord matches what needs no quotes in a shell, and cannot be a token or a URL with a password.
-var plainWord = regexp.MustCompile(`^[\w.,:/+-]{1,80}$`)
+var plainWord = lazyregexp.New(`^[\w.,:/+-]{1,80}$`)
 
 // shownValue returns a placeholder for a value that cannot be pasted or may be secret. Docker logs the error.
 func shownValue(name, value string) string {
-	if name == "SECRET" || name == "JOIN" || name == "STORE_PASSWORD" || !plainWord.MatchString(value) {
+	if name == "SECRET" || name == "JOIN" || name == "STORE_PASSWORD" || !plainWord().MatchString(value) {
 		return "VALUE"
 	}
 	return value

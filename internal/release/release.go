@@ -3,9 +3,10 @@ package release
 
 import (
 	"cmp"
-	"regexp"
 	"runtime/debug"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Version is the number of this source. hack/version.sh reads this line, and the description in plugin.json repeats the
@@ -21,7 +22,7 @@ const archiveCommit = "$Format:%H$"
 // hashLength is the length of a commit in Go's pseudo-versions, and in the Makefile.
 const hashLength = 12
 
-var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12})$`)
+var pseudoVersion = lazyregexp.New(`\d{14}-([0-9a-f]{12})$`)
 
 // Identify returns the version and the commit of this program. The linker's values win unless they are empty.
 func Identify(linkedVersion, linkedCommit string) (version, commit string) {
@@ -47,7 +48,7 @@ func findCommit(archived string, info *debug.BuildInfo) string {
 		}
 		return revision[:hashLength]
 	}
-	if m := pseudoVersion.FindStringSubmatch(info.Main.Version); m != nil {
+	if m := pseudoVersion().FindStringSubmatch(info.Main.Version); m != nil {
 		return m[1]
 	}
 	return UnknownCommit

@@ -1,8 +1,9 @@
 package remedy
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // WeftCommands lists the commands of weft. A test compares it with the command line.
@@ -31,7 +32,7 @@ var commandStarts = []string{
 	`ufw (?:allow|deny|default|route|reload|status)\b`,
 }
 
-var commandStart = regexp.MustCompile("(?:^|[\\s(`])(" + strings.Join(commandStarts, "|") + ")")
+var commandStart = lazyregexp.New("(?:^|[\\s(`])(" + strings.Join(commandStarts, "|") + ")")
 
 // Span is the place of a command in a text.
 type Span struct{ Start, End int }
@@ -48,7 +49,7 @@ func Commands(text string) (commands []string) {
 // clause or line. So advice must not continue a command with other words.
 func CommandSpans(text string) (spans []Span) {
 	for offset := 0; ; {
-		match := commandStart.FindStringSubmatchIndex(text[offset:])
+		match := commandStart().FindStringSubmatchIndex(text[offset:])
 		if match == nil {
 			return spans
 		}
@@ -59,7 +60,7 @@ func CommandSpans(text string) (spans []Span) {
 }
 
 // clauseEnd matches the punctuation that ends a command which is not in backquotes.
-var clauseEnd = regexp.MustCompile(`^(?:[,;:.)]+(?:\s|$)| \()`)
+var clauseEnd = lazyregexp.New(`^(?:[,;:.)]+(?:\s|$)| \()`)
 
 // commandLength returns the length of the command at the start of a text. Punctuation in the shell's quotes or in $(…)
 // belongs to the command, and so does a line that follows a backslash.
@@ -84,7 +85,7 @@ func commandLength(text string, backquoted bool) int {
 			if c == ')' {
 				substitutions--
 			}
-		case c == '`', !backquoted && clauseEnd.MatchString(text[i:]):
+		case c == '`', !backquoted && clauseEnd().MatchString(text[i:]):
 			return i
 		}
 	}

@@ -1,9 +1,10 @@
 package remedy
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Installation is how a weft is installed on its host. Messages are written for the zero value, the host's only
@@ -22,7 +23,7 @@ const SocketRisk = "but whoever controls the plugin then controls the host"
 
 // Adapt rewrites the commands in a text for the installation. Those that already name a plugin stay as they are.
 func (in Installation) Adapt(text string) string {
-	for _, match := range slices.Backward(managingCommand.FindAllStringIndex(text, -1)) {
+	for _, match := range slices.Backward(managingCommand().FindAllStringIndex(text, -1)) {
 		if start, end := match[0], match[1]; !isQuotedArgument(text, start) {
 			text = text[:start] + in.adaptMention(text[start:end]) + text[end:]
 		}
@@ -57,7 +58,7 @@ func isQuotedArgument(text string, offset int) bool {
 const argument = `'[^']*'|--plugin \S*\w|--[a-z-]+|[\w.]+=(?:'[^']*'|[^\s,;:.)` + "`" + `]|[,:.]+[^\s` + "`" + `])*`
 
 // managingCommand matches a command that works only for a managed plugin. Its groups are the fields of a mention.
-var managingCommand = regexp.MustCompile(`(\b(?:run|type):? )?(` + "`" + `?(?:sudo )?)` +
+var managingCommand = lazyregexp.New(`(\b(?:run|type):? )?(` + "`" + `?(?:sudo )?)` +
 	`(weft set\b|weft cluster join TOKEN|(?:weft-plugin/)?weft install\b|docker plugin enable [\w./:-]*\w)((?: (?:` + argument + `))*)(` + "`" + `?)( from the \w+ bundle)?`)
 
 // mention is a command in a sentence.
@@ -71,7 +72,7 @@ type mention struct {
 }
 
 func parseMention(text string) mention {
-	groups := managingCommand.FindStringSubmatch(text)
+	groups := managingCommand().FindStringSubmatch(text)
 	return mention{verb: groups[1], before: groups[2], command: groups[3], args: groups[4], after: groups[5], source: groups[6]}
 }
 
@@ -127,11 +128,11 @@ func (m mention) saying(verb, words string) string {
 }
 
 // needsInstance matches the commands that refuse to choose between several plugins.
-var needsInstance = regexp.MustCompile(`^(?:sudo )?weft (?:address|drain|expose|identity|logs|policy|publish|secret|test|unpublish|` +
+var needsInstance = lazyregexp.New(`^(?:sudo )?weft (?:address|drain|expose|identity|logs|policy|publish|secret|test|unpublish|` +
 	`cluster (?:forget|leave|new-id|ps|token)|network (?:antispoof|follow-router|forget|restore))\b`)
 
 // simpleCommand matches each of the commands that && or a pipe joins.
-var simpleCommand = regexp.MustCompile(`(?:'[^']*'|[^ &|'])(?:'[^']*'|[^ &|']| +[^ &|']| +'[^']*')*`)
+var simpleCommand = lazyregexp.New(`(?:'[^']*'|[^ &|'])(?:'[^']*'|[^ &|']| +[^ &|']| +'[^']*')*`)
 
 // withInstance adds --instance to the commands that need it.
 func (in Installation) withInstance(text string) string {
@@ -139,8 +140,8 @@ func (in Installation) withInstance(text string) string {
 		return text
 	}
 	for _, span := range slices.Backward(CommandSpans(text)) {
-		commands := simpleCommand.ReplaceAllStringFunc(text[span.Start:span.End], func(command string) string {
-			if !needsInstance.MatchString(command) || strings.Contains(command, " --instance ") {
+		commands := simpleCommand().ReplaceAllStringFunc(text[span.Start:span.End], func(command string) string {
+			if !needsInstance().MatchString(command) || strings.Contains(command, " --instance ") {
 				return command
 			}
 			return command + " --instance " + in.Instance

@@ -2,21 +2,22 @@ package remedy
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // taskName matches SERVICE.SLOT.TASK, and SERVICE.NODE.TASK of a global service. The plugin sees no labels.
-var taskName = regexp.MustCompile(`^([a-zA-Z0-9][\w-]*)\.(?:\d+|[a-z0-9]{25})\.[a-z0-9]{25}$`)
+var taskName = lazyregexp.New(`^([a-zA-Z0-9][\w-]*)\.(?:\d+|[a-z0-9]{25})\.[a-z0-9]{25}$`)
 
 // IsTask reports whether a container's name is that of a swarm's task.
-func IsTask(name string) bool { return taskName.MatchString(name) }
+func IsTask(name string) bool { return taskName().MatchString(name) }
 
 // replaceTask returns the command that replaces the tasks of a task's service. After docker stop, the swarm would not
 // start another one under every restart condition.
 func replaceTask(name string) string {
-	return "docker service update --force " + taskName.FindStringSubmatch(name)[1]
+	return "docker service update --force " + taskName().FindStringSubmatch(name)[1]
 }
 
 const (

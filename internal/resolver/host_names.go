@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // hostPort is the port of weft's DNS server for the host. It is not 53, which the host's resolver may have bound on all
@@ -24,11 +24,11 @@ func IsPrivate(name string) bool {
 	return strings.HasSuffix(name, ".test") || strings.HasSuffix(name, ".internal") || strings.HasSuffix(name, ".home.arpa")
 }
 
-var probePattern = regexp.MustCompile(`^weft-probe-[0-9a-f]{8}\.`)
+var probePattern = lazyregexp.New(`^weft-probe-[0-9a-f]{8}\.`)
 
 // IsProbeName reports whether a name comes from [NewProbeName]. weft's DNS server for the host answers such a name
 // with its own address.
-func IsProbeName(name string) bool { return probePattern.MatchString(name) }
+func IsProbeName(name string) bool { return probePattern().MatchString(name) }
 
 // NewProbeName returns a random name below a domain, which no cache has. Looking it up shows whether the host's resolver
 // forwards that domain to weft.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/clock"
 	"github.com/weftnet/weft/internal/generatedname"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/swarm"
 )
 
@@ -25,7 +25,7 @@ type Description struct {
 }
 
 // composeSuffix matches what tells the replicas and the one-off containers of a Compose service from each other.
-var composeSuffix = regexp.MustCompile(`[-_]([0-9]+|run[-_][0-9a-f]{12})$`)
+var composeSuffix = lazyregexp.New(`[-_]([0-9]+|run[-_][0-9a-f]{12})$`)
 
 // containerKey returns the name under which an entry has a container. All containers of a service of the network's
 // Compose project have the same.
@@ -34,7 +34,7 @@ func (e entry) containerKey(name string) string {
 	if e.Project == "" || !inProject || strings.IndexAny(rest, "-_") != 0 {
 		return name
 	}
-	return composeSuffix.ReplaceAllString(name, "-N")
+	return composeSuffix().ReplaceAllString(name, "-N")
 }
 
 // Concerns reports whether [Table.Join] has anything to record for a container that joins a network.

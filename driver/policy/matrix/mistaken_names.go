@@ -1,11 +1,11 @@
 package matrix
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Rules name groups, and no container is in a group because of its name. This file finds the words of a policy that
@@ -69,7 +69,7 @@ func (n Network) MistakenNames(next policy.Policy, services map[string]Service) 
 }
 
 // replicaNumber matches the end of a name that Compose has given to a container.
-var replicaNumber = regexp.MustCompile(`-\d+$`)
+var replicaNumber = lazyregexp.New(`-\d+$`)
 
 // isCalled reports whether a word is a container's name or service, with or without the name of its own project. Only
 // the name tells the service of a container on another host.
@@ -83,7 +83,7 @@ func (m Member) isCalled(word string, service Service) bool {
 	}
 	return slices.ContainsFunc(m.Names, func(name string) bool {
 		name = spell(name)
-		stem := replicaNumber.ReplaceAllString(name, "")
+		stem := replicaNumber().ReplaceAllString(name, "")
 		mayBeService := service.Name == "" && stem != name && strings.HasSuffix(stem, "-"+word)
 		return word == name || word == stem || mayBeService
 	})

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"net/netip"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // These are the start lines of SSDP messages.
@@ -135,7 +135,7 @@ func (v *view) relays(m ssdp) bool {
 
 // plainDevice matches the unique device names that containers may use. A receiver that reads only part of any other
 // name could mistake it for the name of a LAN device.
-var plainDevice = regexp.MustCompile(`^uuid:[\w.-]+$`)
+var plainDevice = lazyregexp.New(`^uuid:[\w.-]+$`)
 
 // ssdpOut translates a container's message for the LAN. It reports false if the message must not be relayed.
 func (v *view) ssdpOut(m ssdp, from netip.Addr) (ssdp, bool) {
@@ -160,7 +160,7 @@ func (v *view) ssdpOut(m ssdp, from netip.Addr) (ssdp, bool) {
 		return out, t != ""
 	}
 	other := strings.HasPrefix(t, "uuid:") && !strings.EqualFold(t, out.device())
-	return out, t != "" && plainDevice.MatchString(out.device()) && !other && (out.has("LOCATION") || out.leaves())
+	return out, t != "" && plainDevice().MatchString(out.device()) && !other && (out.has("LOCATION") || out.leaves())
 }
 
 // location returns the URL at which the LAN reaches what a container offers at its own address. It also accepts a URL

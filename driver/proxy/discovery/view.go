@@ -2,13 +2,13 @@ package discovery
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // view is an immutable snapshot of the network and the host, as needed to translate messages.
@@ -98,14 +98,14 @@ func (v *view) hostOf(p record.PublishedPort) (netip.Addr, bool) {
 }
 
 var (
-	ipv4Text = regexp.MustCompile(`\d+(\.\d+){3}(:\d+)?`)
-	ipv6Text = regexp.MustCompile(`[[:xdigit:]]*(:[[:xdigit:]]*){2,}`)
+	ipv4Text = lazyregexp.New(`\d+(\.\d+){3}(:\d+)?`)
+	ipv6Text = lazyregexp.New(`[[:xdigit:]]*(:[[:xdigit:]]*){2,}`)
 )
 
 // translate replaces the container's address and TCP port in free text with those of the host. It reports false if the
 // result would still reveal an address of a container.
 func (v *view) translate(text string, container netip.Addr) (string, bool) {
-	text = ipv4Text.ReplaceAllStringFunc(text, func(s string) string {
+	text = ipv4Text().ReplaceAllStringFunc(text, func(s string) string {
 		if at, err := netip.ParseAddrPort(s); err == nil && at.Addr() == container {
 			if at, ok := v.outside(datapath.TCP, at); ok {
 				return at.String()
@@ -119,14 +119,14 @@ func (v *view) translate(text string, container netip.Addr) (string, bool) {
 // reveals reports whether text contains an address that the LAN is not told about.
 func (v *view) reveals(text string) bool {
 	var found []string
-	for _, s := range ipv6Text.FindAllString(text, -1) {
+	for _, s := range ipv6Text().FindAllString(text, -1) {
 		// A match may start with the end of a preceding word, as in id:fd00::2, and may end with a colon or a port.
 		_, rest, _ := strings.Cut(s, ":")
 		for _, s := range []string{s, rest} {
 			found = append(found, s, s[:strings.LastIndexByte(s, ':')])
 		}
 	}
-	for _, s := range ipv4Text.FindAllString(text, -1) {
+	for _, s := range ipv4Text().FindAllString(text, -1) {
 		s, _, _ = strings.Cut(s, ":")
 		found = append(found, s)
 	}

@@ -3,11 +3,11 @@ package nft
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Forward describes the FORWARD chain of one variant of iptables.
@@ -33,14 +33,14 @@ type Forward struct {
 }
 
 // dropsAll matches a rule that drops packets with no condition other than interfaces. It may have a comment.
-var dropsAll = regexp.MustCompile(`^(-i \S+ )?(-o \S+ )?(-m comment --comment ("[^"]*"|\S+) )?-j (DROP|REJECT)( |$)`)
+var dropsAll = lazyregexp.New(`^(-i \S+ )?(-o \S+ )?(-m comment --comment ("[^"]*"|\S+) )?-j (DROP|REJECT)( |$)`)
 
 // anyHook matches the rule of any instance, as iptables -S prints it.
-var anyHook = regexp.MustCompile(fmt.Sprintf(`--mark %#x/%#x -m comment --comment "?%s(_[a-z0-9_]+)?"? -j ACCEPT$`,
+var anyHook = lazyregexp.New(fmt.Sprintf(`--mark %#x/%#x -m comment --comment "?%s(_[a-z0-9_]+)?"? -j ACCEPT$`,
 	datapath.AcceptMark, datapath.AcceptMark, datapath.TableName))
 
 // anyEstablished matches the rule for established connections of any instance.
-var anyEstablished = regexp.MustCompile(fmt.Sprintf(`--mark %#x/%#x -m conntrack --ctstate ESTABLISHED -m comment --comment "?%s(_[a-z0-9_]+)?"? -j ACCEPT$`,
+var anyEstablished = lazyregexp.New(fmt.Sprintf(`--mark %#x/%#x -m conntrack --ctstate ESTABLISHED -m comment --comment "?%s(_[a-z0-9_]+)?"? -j ACCEPT$`,
 	datapath.AcceptMark, datapath.AcceptMark, datapath.TableName))
 
 // Inspect describes the FORWARD chain of each variant in use. The rules of all instances count,
@@ -60,11 +60,11 @@ func (h *Hook) Inspect(ctx context.Context) ([]Forward, error) {
 		}
 		for i, l := range c.list {
 			f.Engine = f.Engine || isEngineJump(l)
-			f.Denies = f.Denies || l == "-P FORWARD DROP" || dropsAll.MatchString(strings.TrimPrefix(l, "-A FORWARD "))
-			if anyEstablished.MatchString(l) {
+			f.Denies = f.Denies || l == "-P FORWARD DROP" || dropsAll().MatchString(strings.TrimPrefix(l, "-A FORWARD "))
+			if anyEstablished().MatchString(l) {
 				f.Established = append(f.Established, strings.TrimPrefix(l, "-A FORWARD "))
 			}
-			if anyHook.MatchString(l) {
+			if anyHook().MatchString(l) {
 				f.Ours = append(f.Ours, strings.TrimPrefix(l, "-A FORWARD "))
 				c.list[i] = "-A FORWARD " + strings.Join(one, " ")
 			}
@@ -85,7 +85,7 @@ func (h *Hook) Inspect(ctx context.Context) ([]Forward, error) {
 				continue
 			}
 			pos++
-			if pos < all.place && dropsAll.MatchString(rule) {
+			if pos < all.place && dropsAll().MatchString(rule) {
 				f.Above = append(f.Above, rule)
 			}
 		}

@@ -1,17 +1,17 @@
 package nft
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/weftnet/weft/internal/iptrule"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // ownLinkPrefix starts the names that weft chooses for its links.
 const ownLinkPrefix = "wf"
 
 // innerLink matches the usual names of tunnels, and of other programs' bridges for guests.
-var innerLink = regexp.MustCompile(`^(virbr|docker|br-[0-9a-f]{12}$|lx[cd]br|incusbr|podman|cni|tailscale|tun|wg|zt)`)
+var innerLink = lazyregexp.New(`^(virbr|docker|br-[0-9a-f]{12}$|lx[cd]br|incusbr|podman|cni|tailscale|tun|wg|zt)`)
 
 // lastKillSwitch returns the position of the last kill switch that packets can reach among the rules of a FORWARD
 // chain, counted from 1, or 0 if there is none.
@@ -37,12 +37,12 @@ func isKillSwitch(rule iptrule.Rule) bool {
 	refuses := target == "drop" || target == "reject" // Shorewall and OpenWrt have chains with these names.
 	switch {
 	case refuses && rule.Option("-o").Negated:
-		return !innerLink.MatchString(in) // any other name may be that of a bridge of weft's
+		return !innerLink().MatchString(in) // any other name may be that of a bridge of weft's
 	case in != "" && !strings.HasPrefix(in, ownLinkPrefix):
 		return false
 	case !refuses:
 		return strings.Contains(target, "vpn") || strings.Contains(target, "kill")
 	}
-	toUplink := out != "" && !innerLink.MatchString(out) && !strings.HasPrefix(out, ownLinkPrefix)
+	toUplink := out != "" && !innerLink().MatchString(out) && !strings.HasPrefix(out, ownLinkPrefix)
 	return toUplink && rule.Value("-d") == "" && rule.Value("--dport", "--dports") == ""
 }

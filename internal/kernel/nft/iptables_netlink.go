@@ -99,7 +99,7 @@ func (c nftForward) conversionOf(found kernelRule, rules []acceptRule) (acceptRu
 	// This rule keeps iptables from listing the chain, so it cannot wait for its own instance. nft 1.0.6 saves it
 	// without the comment, if that is in a match of xt_comment.
 	established := acceptRule{comment: cmp.Or(found.comment, rules[0].comment), established: true}
-	return established, instanceComment.MatchString(established.comment) && hasForm(established.nftExprs())
+	return established, instanceComment().MatchString(established.comment) && hasForm(established.nftExprs())
 }
 
 // has reports whether the chain has a rule with this comment and exactly these expressions.

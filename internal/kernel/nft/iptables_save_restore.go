@@ -3,7 +3,6 @@ package nft
 import (
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -11,21 +10,22 @@ import (
 	"github.com/coreos/go-iptables/iptables"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // iptables-save 1.8.7 omits a mark match in the native form of nftables. Restored, such a rule is damaged: it accepts
 // everybody's packets. So weft keeps its rules in the xt form, and replaces damaged ones.
 
 // instanceComment matches the comment of any instance's rules.
-var instanceComment = regexp.MustCompile(`^` + datapath.TableName + `(_[a-z0-9_]+)?$`)
+var instanceComment = lazyregexp.New(`^` + datapath.TableName + `(_[a-z0-9_]+)?$`)
 
 // damagedRule matches a damaged rule of any instance, with the counters of iptables-save -c or without.
-var damagedRule = regexp.MustCompile(`^(?:\[\d+:\d+\] )?-A FORWARD (-m conntrack --ctstate ESTABLISHED )?-m comment --comment "?(` +
+var damagedRule = lazyregexp.New(`^(?:\[\d+:\d+\] )?-A FORWARD (-m conntrack --ctstate ESTABLISHED )?-m comment --comment "?(` +
 	datapath.TableName + `(?:_[a-z0-9_]+)?)"? -j ACCEPT$`)
 
 // parseDamaged returns the rule of which a line of iptables -S or iptables-save is the damaged form.
 func parseDamaged(line string) (rule acceptRule, ok bool) {
-	match := damagedRule.FindStringSubmatch(strings.Join(strings.Fields(line), " "))
+	match := damagedRule().FindStringSubmatch(strings.Join(strings.Fields(line), " "))
 	if match == nil {
 		return acceptRule{}, false
 	}

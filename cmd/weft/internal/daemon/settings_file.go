@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // settingsFile is the EnvironmentFile of weft.service.
@@ -25,7 +25,7 @@ func (s Settings) settingsRemedy() string {
 }
 
 // shellAssignment matches a line that assigns a value. Its groups are the word export, the name and the value.
-var shellAssignment = regexp.MustCompile(`^\s*(export\s+)?(\w+)\s*=(.*)`)
+var shellAssignment = lazyregexp.New(`^\s*(export\s+)?(\w+)\s*=(.*)`)
 
 // ignoredSettingLines returns a warning for each line of settingsFile that was meant as a setting, but that systemd has
 // skipped. The service would otherwise run without SECRET, for example, and nobody would notice.
@@ -47,7 +47,7 @@ func (p Process) ignoredSettingLines() []string {
 	names := settingNames()
 	var warnings []string
 	for i, line := range strings.Split(string(text), "\n") {
-		match := shellAssignment.FindStringSubmatch(line)
+		match := shellAssignment().FindStringSubmatch(line)
 		if match == nil {
 			continue
 		}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +13,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon/web"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/logs"
 )
 
@@ -49,13 +49,13 @@ func (s Settings) eachWarning(report func(problem, instead string)) {
 	note("UNDERLAY", s.underlay, checkMistypedAddresses(s.underlay), "taken for an interface's name")
 }
 
-var trailingComment = regexp.MustCompile(`[\s,]#`)
+var trailingComment = lazyregexp.New(`[\s,]#`)
 
 // describeSetting returns the line that reports err for a setting. If the value shows a more exact cause, such as
 // quotes, the line names that cause instead.
 func describeSetting(name, value string, err error) string {
 	switch {
-	case trailingComment.MatchString(value):
+	case trailingComment().MatchString(value):
 		err = errors.New("the comment is part of the value; put it on a line of its own")
 	case strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "'"):
 		err = errors.New("the quotes are part of the value; remove them")

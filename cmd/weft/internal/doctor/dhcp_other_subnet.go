@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -188,7 +188,7 @@ func (p Plugin) hasAddedPorts(network string) bool {
 	})
 }
 
-var ipv4Pattern = regexp.MustCompile(`\d+(\.\d+){3}`)
+var ipv4Pattern = lazyregexp.New(`\d+(\.\d+){3}`)
 
 // optionsWithAddress names the options whose value has an address of a subnet.
 func optionsWithAddress(options map[string]string, subnet netip.Prefix) (list []string) {
@@ -197,7 +197,7 @@ func optionsWithAddress(options map[string]string, subnet netip.Prefix) (list []
 		return err == nil && subnet.Contains(a)
 	}
 	for _, key := range slices.Sorted(maps.Keys(options)) {
-		if slices.ContainsFunc(ipv4Pattern.FindAllString(options[key], -1), inSubnet) {
+		if slices.ContainsFunc(ipv4Pattern().FindAllString(options[key], -1), inSubnet) {
 			list = append(list, "option "+key)
 		}
 	}

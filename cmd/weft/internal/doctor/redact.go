@@ -6,15 +6,15 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"github.com/weftnet/weft/internal/dhcp"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // urls matches URLs up to the end of the line: a password may have any character in it, and JSON and
 // logs escape some.
-var urls = regexp.MustCompile(`://.*`)
+var urls = lazyregexp.New(`://.*`)
 
 // redactURL removes user and password from a URL. If a message has truncated the URL, everything from the scheme to
 // the last quote may be a password, and is removed.
@@ -56,22 +56,22 @@ func isTruncatedURL(url []byte) bool {
 
 // addressPattern matches anything that may be an address, interface names that contain a MAC address, and DUIDs, which
 // may contain one or be derived from one.
-var addressPattern = regexp.MustCompile(`\b(?:en|ib|sl|wl|ww)x[0-9a-f]{12}|DUID": ?"[^"]*|DUID [0-9a-f]+|\b0004[0-9a-f]{32}\b|` +
+var addressPattern = lazyregexp.New(`\b(?:en|ib|sl|wl|ww)x[0-9a-f]{12}|DUID": ?"[^"]*|DUID [0-9a-f]+|\b0004[0-9a-f]{32}\b|` +
 	`\b[0-9A-Fa-f]{1,3}(?:-[0-9A-Fa-f]{1,3}){3,5}\b|(?:\b[0-9A-Fa-f]+|[0-9]+)?[:.][0-9A-Fa-f:.]*(?:[0-9A-Fa-f]|::)`)
 
 // embeddedAddressPattern matches addresses that have other text around them, such as 203.0.113.5.dyn.example.com.
-var embeddedAddressPattern = regexp.MustCompile(`(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}|(?:[0-9]{1,3}\.){3}[0-9]{1,3}`)
+var embeddedAddressPattern = lazyregexp.New(`(?:[0-9A-Fa-f]{2}:){5}[0-9A-Fa-f]{2}|(?:[0-9]{1,3}\.){3}[0-9]{1,3}`)
 
 // Mask replaces MAC addresses, public addresses and addresses that contain a MAC address. An address gets the same
 // replacement in all files, so that the files can still be correlated.
 func Mask(files []File) {
 	m := masks{}
 	for i, f := range files {
-		files[i].Text = addressPattern.ReplaceAllFunc(f.Text, func(b []byte) []byte {
+		files[i].Text = addressPattern().ReplaceAllFunc(f.Text, func(b []byte) []byte {
 			if s, ok := m.masked(string(b)); ok {
 				return []byte(s)
 			}
-			return embeddedAddressPattern.ReplaceAllFunc(b, func(b []byte) []byte {
+			return embeddedAddressPattern().ReplaceAllFunc(b, func(b []byte) []byte {
 				s, _ := m.masked(string(b))
 				return []byte(s)
 			})

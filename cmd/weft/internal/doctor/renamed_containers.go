@@ -1,17 +1,17 @@
 package doctor
 
 import (
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
 // swarmTaskName matches the container of a swarm's task, whose address is bound to the name of its slot.
-var swarmTaskName = regexp.MustCompile(`\.[0-9a-z]{25}$`)
+var swarmTaskName = lazyregexp.New(`\.[0-9a-z]{25}$`)
 
 // releaseDelay is how far apart a container's exit and the release of its address may be.
 const releaseDelay = 5 * time.Second
@@ -27,7 +27,7 @@ func checkRenamedContainers(f Facts) (list []health.Finding) {
 		exists[c.Name] = true
 	}
 	for _, c := range f.Engine.Containers {
-		if swarmTaskName.MatchString(c.Name) {
+		if swarmTaskName().MatchString(c.Name) {
 			continue
 		}
 		for _, p := range f.Plugins {

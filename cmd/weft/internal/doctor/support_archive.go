@@ -61,7 +61,7 @@ func Pack(w io.Writer, dir string, at time.Time, files []File) error {
 	z := gzip.NewWriter(w)
 	t := tar.NewWriter(z)
 	for _, f := range files {
-		f.Text = urls.ReplaceAllFunc(f.Text, redactURL)
+		f.Text = urls().ReplaceAllFunc(f.Text, redactURL)
 		if err := t.WriteHeader(&tar.Header{Name: dir + "/" + f.Name, Mode: 0o600, Size: int64(len(f.Text)), ModTime: at}); err != nil {
 			return fmt.Errorf("pack %s: %w", f.Name, err)
 		}

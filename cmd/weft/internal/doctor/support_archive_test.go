@@ -62,7 +62,7 @@ func TestRedactURLHidesCredentials(t *testing.T) {
 		`"STORE": "etcd://root:1 \\hunter@10.0.0.1:2379",`:    `"STORE": "etcd://(hidden)@10.0.0.1:2379",`,
 		`"error": "STORE=\"etcd://root:1\u0026hun\": wrong",`: `"error": "STORE=\"etcd://(hidden)",`,
 	} {
-		if got := string(urls.ReplaceAllFunc([]byte(url), redactURL)); got != want {
+		if got := string(urls().ReplaceAllFunc([]byte(url), redactURL)); got != want {
 			t.Errorf("%s: %s, want %s", url, got, want)
 		}
 	}
@@ -74,7 +74,7 @@ func TestURLRedactionTakesLinearTime(t *testing.T) {
 	t.Parallel()
 	line := []byte(strings.Repeat("://a ", 400_000))
 	redacted := make(chan []byte, 1)
-	go func() { redacted <- urls.ReplaceAllFunc(line, redactURL) }()
+	go func() { redacted <- urls().ReplaceAllFunc(line, redactURL) }()
 	select {
 	case got := <-redacted:
 		if !bytes.Equal(got, line) {

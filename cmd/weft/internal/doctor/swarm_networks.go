@@ -1,13 +1,13 @@
 package doctor
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // allocationGrace is how long a swarm's leader may take for a network or a task. It retries a call for that long.
@@ -40,13 +40,13 @@ func checkUnallocatedNetworks(f Facts) (list []health.Finding) {
 }
 
 // failedCall matches the log line of a failed call. Its groups are the error and the fields.
-var failedCall = regexp.MustCompile(`^warning: call failed: (.*) \((call=.*)\)$`)
+var failedCall = lazyregexp.New(`^warning: call failed: (.*) \((call=.*)\)$`)
 
 // lastFailure returns the error of the last call with a log field that has failed since a network's creation, or "".
 func (f Facts) lastFailure(n engine.Network, field string) string {
 	for _, p := range f.Plugins {
 		for _, line := range slices.Backward(p.Log) {
-			match := failedCall.FindStringSubmatch(line.Text)
+			match := failedCall().FindStringSubmatch(line.Text)
 			if match != nil && !line.Time.Before(n.Created) && slices.Contains(strings.Split(match[2], ", "), field) {
 				return match[1]
 			}

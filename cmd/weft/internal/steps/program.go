@@ -8,12 +8,12 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/remedy"
 )
 
@@ -86,7 +86,7 @@ func (p Program) Outputs(ctx context.Context, args ...string) ([]byte, string, e
 }
 
 // enginePrefix matches what Docker puts before the error of a plugin.
-var enginePrefix = regexp.MustCompile(`^Error response from daemon: |(remote: )?(Network|Ipam)Driver\.\w+: `)
+var enginePrefix = lazyregexp.New(`^Error response from daemon: |(remote: )?(Network|Ipam)Driver\.\w+: `)
 
 // lastMessage returns the last line that is neither empty nor a pointer to the help. Docker quotes an error of iptables
 // with its line break, so the exit status after that counts as part of the line.
@@ -95,7 +95,7 @@ func lastMessage(stderr string) string {
 	for _, line := range slices.Backward(strings.Split(stderr, "\n")) {
 		line = strings.TrimSpace(line)
 		if line != "" && !strings.Contains(line, " --help'") {
-			return enginePrefix.ReplaceAllString(line, "")
+			return enginePrefix().ReplaceAllString(line, "")
 		}
 	}
 	return ""

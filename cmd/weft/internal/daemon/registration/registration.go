@@ -15,12 +15,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/sirupsen/logrus"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // ProofFile is the name of the proof in the state directory. Without it, the plugin registers at its next start. It is
@@ -132,7 +133,7 @@ func (k *Keeper) proofHolds() bool {
 }
 
 // engineListener matches the inode and path of the listening socket that each dockerd opens under a random name.
-var engineListener = regexp.MustCompile(`(?m) 00010000 0001 01 +(\d+ /.*/libnetwork/[0-9a-f]{12}\.sock)$`)
+var engineListener = lazyregexp.New(`(?m) 00010000 0001 01 +(\d+ /.*/libnetwork/[0-9a-f]{12}\.sock)$`)
 
 // Engines identifies the dockerd processes in the kernel's list of unix sockets, without connecting to them. A dockerd
 // appears there only after it has started its plugins.
@@ -141,7 +142,7 @@ func Engines(socketTable string) (list []string) {
 	if err != nil {
 		return nil
 	}
-	for _, match := range engineListener.FindAllSubmatch(table, -1) {
+	for _, match := range engineListener().FindAllSubmatch(table, -1) {
 		list = append(list, string(match[1]))
 	}
 	return list

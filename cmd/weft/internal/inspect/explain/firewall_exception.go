@@ -2,17 +2,17 @@ package explain
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // This file words the rule that lets one path past a drop in the administrator's own firewall rules.
 
 // plainName matches the names of tables and chains that need quotes neither in a shell nor for nft.
-var plainName = regexp.MustCompile(`^[A-Za-z][\w.-]*$`)
+var plainName = lazyregexp.New(`^[A-Za-z][\w.-]*$`)
 
 // isIPtables reports whether iptables has made a chain. People who write nftables often name a table filter too, but
 // its chains in lower case.
@@ -31,7 +31,7 @@ func iptablesFor(s nettrace.Seen) string {
 
 // exceptionAdvice returns a clause with the rule that accepts only the probe's path in the chain that dropped it, or "".
 func (w *pathCheck) exceptionAdvice(s nettrace.Seen) string {
-	if !plainName.MatchString(s.Table) || !plainName.MatchString(s.Chain) || !slices.Contains([]string{"ip", "ip6", "inet"}, s.Family) {
+	if !plainName().MatchString(s.Table) || !plainName().MatchString(s.Chain) || !slices.Contains([]string{"ip", "ip6", "inet"}, s.Family) {
 		return ""
 	}
 	// Connection tracking knows the addresses before NAT, and the replies too. But it comes after the first chains.

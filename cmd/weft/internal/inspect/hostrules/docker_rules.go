@@ -1,11 +1,11 @@
 package hostrules
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/iptrule"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // These match the iptables rules that Docker writes. A chain of Docker's proves nothing, because administrators add
@@ -46,16 +46,16 @@ var (
 	// hairpinPort matches a published port with userland-proxy=false. Otherwise, the rule names the bridge.
 	hairpinPort = anyRule(`DOCKER (! -s fe80::/10 )?(-d \S+ )?(! -s fe80::/10 )?-p \w+ -m \w+ --dport \d+ -j DNAT --to-destination \S+`)
 	// dropBetween matches the rule for enable_icc=false, if both interfaces are the same.
-	dropBetween = regexp.MustCompile(`^-A (?:DOCKER-)?FORWARD -i ([^ +]+) -o (\S+) -j DROP$`)
+	dropBetween = lazyregexp.New(`^-A (?:DOCKER-)?FORWARD -i ([^ +]+) -o (\S+) -j DROP$`)
 
 	// usualBridgeName matches the names that Docker chooses.
-	usualBridgeName = regexp.MustCompile(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
+	usualBridgeName = lazyregexp.New(`^(docker0|docker_gwbridge|br-[0-9a-f]{12})$`)
 	// bridgeInRule finds the name of any bridge of Docker's, also that of an internal network.
-	bridgeInRule = regexp.MustCompile(`(?m)^-A (?:\S+ -o ([^ +]+) -j DOCKER|DOCKER-(?:INTERNAL|ISOLATION-STAGE-1) ! -s \S+ .*-o ([^ +]+) -j DROP)$`)
+	bridgeInRule = lazyregexp.New(`(?m)^-A (?:\S+ -o ([^ +]+) -j DOCKER|DOCKER-(?:INTERNAL|ISOLATION-STAGE-1) ! -s \S+ .*-o ([^ +]+) -j DROP)$`)
 )
 
-func anyRule(patterns ...string) *regexp.Regexp {
-	return regexp.MustCompile(`^-A (` + strings.Join(patterns, "|") + `)$`)
+func anyRule(patterns ...string) lazyregexp.Regexp {
+	return lazyregexp.New(`^-A (` + strings.Join(patterns, "|") + `)$`)
 }
 
 // DockerRules tells Docker's rules in iptables from others.
@@ -66,7 +66,7 @@ type DockerRules struct {
 
 // Learn reads the output of iptables-save.
 func (d *DockerRules) Learn(saved string) {
-	for _, found := range bridgeInRule.FindAllStringSubmatch(saved, -1) {
+	for _, found := range bridgeInRule().FindAllStringSubmatch(saved, -1) {
 		d.bridges = append(d.bridges, found[1]+found[2])
 	}
 	d.hairpin = d.hairpin || strings.Contains(saved, "\n-A OUTPUT -m addrtype --dst-type LOCAL -j DOCKER\n")
@@ -74,21 +74,21 @@ func (d *DockerRules) Learn(saved string) {
 
 // HasBridge reports whether an interface is a bridge of Docker's.
 func (d *DockerRules) HasBridge(name string) bool {
-	return usualBridgeName.MatchString(name) || slices.Contains(d.bridges, name)
+	return usualBridgeName().MatchString(name) || slices.Contains(d.bridges, name)
 }
 
 // Owns reports whether a line of iptables-save is a rule that Docker writes into that table.
 func (d *DockerRules) Owns(table, line string) bool {
 	if table == "raw" {
-		return dockersRawRule.MatchString(line)
+		return dockersRawRule().MatchString(line)
 	}
-	if between := dropBetween.FindStringSubmatch(line); between != nil {
+	if between := dropBetween().FindStringSubmatch(line); between != nil {
 		return between[1] == between[2]
 	}
-	if dockersGeneralRule.MatchString(line) || d.hairpin && hairpinPort.MatchString(line) {
+	if dockersGeneralRule().MatchString(line) || d.hairpin && hairpinPort().MatchString(line) {
 		return true
 	}
-	if !dockersBridgeRule.MatchString(line) {
+	if !dockersBridgeRule().MatchString(line) {
 		return false
 	}
 	namesOtherInterface := func(o iptrule.Option) bool { return (o.Flag == "-i" || o.Flag == "-o") && !d.HasBridge(o.Value()) }

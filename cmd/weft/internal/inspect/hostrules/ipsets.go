@@ -40,7 +40,7 @@ func (rs *Rules) ExpandIPSets(text string) {
 func parseIPSets(text string) map[string][]ipsetEntry {
 	sets := map[string][]ipsetEntry{}
 	for line := range strings.Lines(text) {
-		words := strings.Fields(quotedComment.ReplaceAllString(line, ""))
+		words := strings.Fields(quotedComment().ReplaceAllString(line, ""))
 		if len(words) < 3 || words[0] != "add" {
 			continue
 		}

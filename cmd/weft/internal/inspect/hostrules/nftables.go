@@ -1,9 +1,10 @@
 package hostrules
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // DockersTable is the name of the tables of Docker's nftables backend.
@@ -11,17 +12,17 @@ const DockersTable = "docker-bridges"
 
 var (
 	// weftsTable matches the nftables tables of any instance.
-	weftsTable = regexp.MustCompile(` weft([_.].*)?$`)
+	weftsTable = lazyregexp.New(` weft([_.].*)?$`)
 	// iptablesTable matches the nftables tables that iptables uses.
-	iptablesTable = regexp.MustCompile(`^ip6? (filter|nat|mangle|raw|security)$`)
-	quotedComment = regexp.MustCompile(` comment "(\\.|[^"])*"`)
+	iptablesTable = lazyregexp.New(`^ip6? (filter|nat|mangle|raw|security)$`)
+	quotedComment = lazyregexp.New(` comment "(\\.|[^"])*"`)
 	// permittingVerdict matches the verdicts that let a packet go on.
-	permittingVerdict = regexp.MustCompile(` (accept|return|masquerade|snat|dnat)( |$)`)
-	droppingVerdict   = regexp.MustCompile(` (drop|reject)( |$)`)
+	permittingVerdict = lazyregexp.New(` (accept|return|masquerade|snat|dnat)( |$)`)
+	droppingVerdict   = lazyregexp.New(` (drop|reject)( |$)`)
 )
 
 // IsIptablesTable reports whether iptables keeps its rules in a table of nftables, given by family and name.
-func IsIptablesTable(table string) bool { return iptablesTable.MatchString(table) }
+func IsIptablesTable(table string) bool { return iptablesTable().MatchString(table) }
 
 // ParseNftables parses the output of nft list table. It leaves out the chains that iptables-save has printed in saved.
 func ParseNftables(table, text, saved string) (list []Rule) {
@@ -48,8 +49,8 @@ func ParseNftables(table, text, saved string) (list []Rule) {
 }
 
 func nftablesRule(text string) Rule {
-	bare := quotedComment.ReplaceAllString(text, "")
-	r := Rule{Text: text, permits: permittingVerdict.MatchString(bare), drops: droppingVerdict.MatchString(bare)}
+	bare := quotedComment().ReplaceAllString(text, "")
+	r := Rule{Text: text, permits: permittingVerdict().MatchString(bare), drops: droppingVerdict().MatchString(bare)}
 	negated, inSet := false, false
 	for word := range strings.FieldsSeq(strings.ReplaceAll(bare, ",", " ")) {
 		if strings.HasPrefix(word, `"`) {

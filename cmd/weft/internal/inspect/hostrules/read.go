@@ -5,11 +5,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Listings has the rules as their programs print them, with Docker's and weft's rules in iptables.
@@ -106,12 +106,12 @@ const LineBreak = "\u2424"
 
 // These match the free texts of rules.
 var (
-	iptablesText = regexp.MustCompile(`(?s)--(comment|log-prefix|nflog-prefix) "(\\.|[^"\\])*"`)
-	nftablesText = regexp.MustCompile(`\b(comment|prefix) "[^"]*"`)
+	iptablesText = lazyregexp.New(`(?s)--(comment|log-prefix|nflog-prefix) "(\\.|[^"\\])*"`)
+	nftablesText = lazyregexp.New(`\b(comment|prefix) "[^"]*"`)
 )
 
-func onOneLine(freeText *regexp.Regexp, listing string) string {
-	return freeText.ReplaceAllStringFunc(listing, func(text string) string { return strings.ReplaceAll(text, "\n", LineBreak) })
+func onOneLine(freeText lazyregexp.Regexp, listing string) string {
+	return freeText().ReplaceAllStringFunc(listing, func(text string) string { return strings.ReplaceAll(text, "\n", LineBreak) })
 }
 
 // isLegacy reports whether the command iptables or ip6tables is a link to anything but the variant for nftables.
@@ -129,7 +129,7 @@ func (rs *Rules) readIPSets(ctx context.Context) {
 }
 
 // handleComment matches what nft --handle adds to a line.
-var handleComment = regexp.MustCompile(`(?m) # handle \d+$`)
+var handleComment = lazyregexp.New(`(?m) # handle \d+$`)
 
 func (rs *Rules) readNftables(ctx context.Context, savedByIptables string) {
 	if _, found := findSystemProgram("nft"); !found {
@@ -140,13 +140,13 @@ func (rs *Rules) readNftables(ctx context.Context, savedByIptables string) {
 	}
 	for line := range strings.Lines(rs.output(ctx, "nft", "list", "tables")) {
 		listing := NftablesListing{Table: strings.TrimSpace(strings.TrimPrefix(line, "table "))}
-		if !weftsTable.MatchString(listing.Table) {
+		if !weftsTable().MatchString(listing.Table) {
 			listing.Text = rs.output(ctx, "nft", append([]string{"--stateless", "--handle", "list", "table"}, strings.Fields(listing.Table)...)...)
 		}
 		listing.Text = onOneLine(nftablesText, listing.Text)
 		rs.Nftables = append(rs.Nftables, listing)
 		if !listing.IsDockers() {
-			rs.List = append(rs.List, ParseNftables(listing.Table, handleComment.ReplaceAllString(listing.Text, ""), savedByIptables)...)
+			rs.List = append(rs.List, ParseNftables(listing.Table, handleComment().ReplaceAllString(listing.Text, ""), savedByIptables)...)
 		}
 	}
 }

@@ -2,12 +2,12 @@ package hostrules
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/iptrule"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // WidenCommand returns the command that applies a rule for one interface to others too, or "" if there is none. rule
@@ -53,8 +53,8 @@ func (l Listings) widenNftables(rule, name, others string) string {
 		return ""
 	}
 	names := func(quoted string) bool { return Match{iface: strings.Trim(quoted, `"`)}.HasInterface(name) }
-	widened := anonymousSet.ReplaceAllStringFunc(text, func(set string) string {
-		if !slices.ContainsFunc(quotedWord.FindAllString(set, -1), names) {
+	widened := anonymousSet().ReplaceAllStringFunc(text, func(set string) string {
+		if !slices.ContainsFunc(quotedWord().FindAllString(set, -1), names) {
 			return set
 		}
 		return fmt.Sprintf(`%s, "%s" }`, strings.TrimSuffix(set, " }"), others)
@@ -67,7 +67,7 @@ func (l Listings) widenNftables(rule, name, others string) string {
 	if slices.ContainsFunc(nftablesRule(text).Matches, func(m Match) bool { return m.Negated && m.HasInterface(name) }) {
 		return ""
 	}
-	copied := quotedWord.ReplaceAllStringFunc(text, func(quoted string) string {
+	copied := quotedWord().ReplaceAllStringFunc(text, func(quoted string) string {
 		if !names(quoted) {
 			return quoted
 		}
@@ -77,8 +77,8 @@ func (l Listings) widenNftables(rule, name, others string) string {
 }
 
 var (
-	anonymousSet = regexp.MustCompile(`\{ [^{}]* \}`)
-	quotedWord   = regexp.MustCompile(`"[^"]*"`)
+	anonymousSet = lazyregexp.New(`\{ [^{}]* \}`)
+	quotedWord   = lazyregexp.New(`"[^"]*"`)
 )
 
 // handleOf returns the handle of a rule of nftables, or "". place has the family, the table and the chain.

@@ -9,11 +9,11 @@ import (
 	"errors"
 	"io/fs"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // Manager is a network manager, which need not be installed.
@@ -71,10 +71,10 @@ var sampleLinks = []Link{
 	{"wfx0123456789ab", "vxlan"},
 }
 
-var generatedName = regexp.MustCompile(`^wf([bcdnqrsvwx]|wi)[0-9a-f]{8,}p?$`)
+var generatedName = lazyregexp.New(`^wf([bcdnqrsvwx]|wi)[0-9a-f]{8,}p?$`)
 
 // NamedByWeft reports whether weft has generated the link's name. Exclusions cover all such links.
-func (l Link) NamedByWeft() bool { return generatedName.MatchString(l.Name) }
+func (l Link) NamedByWeft() bool { return generatedName().MatchString(l.Name) }
 
 func (l Link) ethernet() bool { return l.Kind != "wireguard" && l.Kind != "xfrm" }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/yamlsize"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 const (
@@ -27,8 +28,8 @@ const (
 )
 
 var (
-	configFlag     = regexp.MustCompile(`--config\.file[= ](\S+)`)
-	notInLabelName = regexp.MustCompile(`\W`)
+	configFlag     = lazyregexp.New(`--config\.file[= ](\S+)`)
+	notInLabelName = lazyregexp.New(`\W`)
 )
 
 // scrapeJob is an entry of Prometheus's scrape_configs.
@@ -55,7 +56,7 @@ type relabeling struct {
 // controls that file, so no message may quote it.
 func readScrapeJobs(c engine.Container) []scrapeJob {
 	file := "prometheus.yml"
-	if match := configFlag.FindStringSubmatch(strings.Join(c.Config.Cmd, " ")); match != nil {
+	if match := configFlag().FindStringSubmatch(strings.Join(c.Config.Cmd, " ")); match != nil {
 		file = match[1]
 	}
 	start := "cwd"
@@ -109,7 +110,7 @@ func (j scrapeJob) keeps(c engine.Container, port int) bool {
 		labels[portPrefix+"public_ip"] = ""
 	}
 	for key, value := range c.Config.Labels {
-		labels[labelPrefix+notInLabelName.ReplaceAllString(key, "_")] = value
+		labels[labelPrefix+notInLabelName().ReplaceAllString(key, "_")] = value
 	}
 	return slices.ContainsFunc(c.Endpoints, func(e engine.Endpoint) bool {
 		labels[metaPrefix+"network_name"] = e.NetworkName

@@ -3,33 +3,33 @@ package portreader
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
 var (
 	// traefikPort matches the labels with which Traefik needs no port from Docker.
-	traefikPort = regexp.MustCompile(`(?i)^traefik\.(port|.*\.loadbalancer\.server\.(port|url))$`)
+	traefikPort = lazyregexp.New(`(?i)^traefik\.(port|.*\.loadbalancer\.server\.(port|url))$`)
 	// traefikObject matches a label of a router or service. Its groups are the protocol, the kind, the name and the setting.
-	traefikObject = regexp.MustCompile(`(?i)^traefik\.(http|tcp|udp)\.(routers|services)\.([^.]+)\.(.*)`)
+	traefikObject = lazyregexp.New(`(?i)^traefik\.(http|tcp|udp)\.(routers|services)\.([^.]+)\.(.*)`)
 	// optInSetting matches the flag or variable with which Traefik ignores containers that lack traefik.enable.
-	optInSetting = regexp.MustCompile(`(?i)providers.docker.exposedbydefault=false`)
+	optInSetting = lazyregexp.New(`(?i)providers.docker.exposedbydefault=false`)
 )
 
 // lacksTraefikPort reports whether a container has labels for Traefik, but none with its port.
 func lacksTraefikPort(labels map[string]string) bool {
 	keys := slices.Collect(maps.Keys(labels))
 	forTraefik := func(label string) bool { return strings.HasPrefix(label, "traefik.") }
-	return slices.ContainsFunc(keys, forTraefik) && !strings.EqualFold(labels["traefik.enable"], "false") && !slices.ContainsFunc(keys, traefikPort.MatchString)
+	return slices.ContainsFunc(keys, forTraefik) && !strings.EqualFold(labels["traefik.enable"], "false") && !slices.ContainsFunc(keys, traefikPort().MatchString)
 }
 
 // traefikNeedsPorts reports whether a Traefik takes the port of a container from Docker.
 func traefikNeedsPorts(traefik, c engine.Container) bool {
-	optIn := slices.ContainsFunc(slices.Concat(traefik.Config.Cmd, traefik.Config.Env), optInSetting.MatchString)
+	optIn := slices.ContainsFunc(slices.Concat(traefik.Config.Cmd, traefik.Config.Env), optInSetting().MatchString)
 	return lacksTraefikPort(c.Config.Labels) && (!optIn || c.Config.Labels["traefik.enable"] != "")
 }
 
@@ -38,7 +38,7 @@ func traefikNeedsPorts(traefik, c engine.Container) bool {
 func traefikPortLabels(c engine.Container, port int) (labels []string) {
 	services := map[string][]string{} // by protocol
 	for key, value := range c.Config.Labels {
-		match := traefikObject.FindStringSubmatch(key)
+		match := traefikObject().FindStringSubmatch(key)
 		if match == nil {
 			continue
 		}

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/internal/iptrule"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // These are the priorities of netfilter at which iptables translates addresses.
@@ -42,7 +42,7 @@ var passiveTargets = []string{
 }
 
 // weftsRule matches the rules that any instance puts into FORWARD.
-var weftsRule = regexp.MustCompile(`^-A FORWARD .*--comment "?weft([_.]\S*)?"? -j ACCEPT$`)
+var weftsRule = lazyregexp.New(`^-A FORWARD .*--comment "?weft([_.]\S*)?"? -j ACCEPT$`)
 
 // parseIptables parses the output of iptables-save.
 func (f *Firewall) parseIptables(listing hostrules.IptablesListing) (tables []*table) {
@@ -128,7 +128,7 @@ func (f *Firewall) iptablesRule(t *table, line string) *rule {
 	r.conditions = f.iptablesConditions(t.family, options[1:end])
 	r.setTarget(options[end:])
 	switch {
-	case weftsRule.MatchString(line):
+	case weftsRule().MatchString(line):
 		r.owner = weft
 	case r.verdict != snat && f.dockers.Owns(t.name, line): // Administrators write SNAT exactly as Docker does for host_ipv4.
 		r.owner = docker

@@ -1,24 +1,25 @@
 package rulediff
 
 import (
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 var (
 	// nftWord matches a quoted text, a list in braces, or a word.
-	nftWord = regexp.MustCompile(`"[^"]*"|\{[^{}]*\}|\S+`)
+	nftWord = lazyregexp.New(`"[^"]*"|\{[^{}]*\}|\S+`)
 	// passiveStatement matches the statements that only describe, count or log.
-	passiveStatement = regexp.MustCompile(`(^| )(comment "[^"]*"|counter( name "[^"]*"| packets \d+ bytes \d+)?|` +
+	passiveStatement = lazyregexp.New(`(^| )(comment "[^"]*"|counter( name "[^"]*"| packets \d+ bytes \d+)?|` +
 		`log( prefix "[^"]*"| (level|group|snaplen|queue-threshold) \S+| flags (tcp |ip )?\S+)*)( |$)`)
 )
 
 func nftWords(rule string) []string {
-	for passiveStatement.MatchString(rule) {
-		rule = passiveStatement.ReplaceAllString(rule, " ")
+	for passiveStatement().MatchString(rule) {
+		rule = passiveStatement().ReplaceAllString(rule, " ")
 	}
-	return nftWord.FindAllString(rule, -1)
+	return nftWord().FindAllString(rule, -1)
 }
 
 // selector is an expression of nft. Some hold only for one IP family or protocol.

@@ -2,16 +2,16 @@ package rulediff
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 var (
-	baseChainLine = regexp.MustCompile(`^type (\w+) hook (\w+) .*priority (-?\w+)(?: ([-+]) (\d+))?;(?: policy (\w+);)?`)
+	baseChainLine = lazyregexp.New(`^type (\w+) hook (\w+) .*priority (-?\w+)(?: ([-+]) (\d+))?;(?: policy (\w+);)?`)
 
 	namedPriorities = map[string]int{"raw": -300, "mangle": -150, "dstnat": -100, "filter": 0, "security": 50, "srcnat": 100}
 )
@@ -109,7 +109,7 @@ func (t nftTable) addChain(b *nftBlock) {
 	place := "nft " + string(t.family) + " " + t.name + " " + c.name + ": "
 	for _, line := range b.lines {
 		body, handle, _ := strings.Cut(line, " # handle ")
-		if base := baseChainLine.FindStringSubmatch(body); base != nil {
+		if base := baseChainLine().FindStringSubmatch(body); base != nil {
 			c.nat, c.hook = base[1] == "nat", base[2]
 			c.priority = parsePriority(base[3], base[4]+base[5])
 			if base[6] == "drop" {

@@ -3,27 +3,27 @@ package rulediff
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/iptrule"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // otherBits is the mask for all of a mark but weft's bit.
 const otherBits = ^uint32(datapath.AcceptMark)
 
 var (
-	quotedText = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+	quotedText = lazyregexp.New(`"(\\.|[^"\\])*"`)
 	// maskedValue matches an option of iptables or a selector of ip rule with a mark and its mask.
-	maskedValue = regexp.MustCompile(`(--mark|--set-xmark|fwmark) (0x[0-9a-f]+|0)(/0x[0-9a-f]+)?`)
+	maskedValue = lazyregexp.New(`(--mark|--set-xmark|fwmark) (0x[0-9a-f]+|0)(/0x[0-9a-f]+)?`)
 	// copyMask matches the masks with which CONNMARK copies a mark.
-	copyMask = regexp.MustCompile(`(--nfmask|--ctmask) (0x[0-9a-f]+)`)
+	copyMask = lazyregexp.New(`(--nfmask|--ctmask) (0x[0-9a-f]+)`)
 	// nftMarkMatch matches a comparison of a mark up to its operator, or to the beginning of its value.
-	nftMarkMatch = regexp.MustCompile(`((?:meta|ct) mark)(?: & (0x[0-9a-f]+))? (0x|\{|@|==|!=|<|>|vmap)`)
+	nftMarkMatch = lazyregexp.New(`((?:meta|ct) mark)(?: & (0x[0-9a-f]+))? (0x|\{|@|==|!=|<|>|vmap)`)
 	// nftMarkConstant matches a statement that overwrites the packet's mark.
-	nftMarkConstant = regexp.MustCompile(`meta mark set (0x[0-9a-f]+)`)
+	nftMarkConstant = lazyregexp.New(`meta mark set (0x[0-9a-f]+)`)
 )
 
 // maskedReplacement returns the commands that replace a rule with one that leaves weft's bit alone.
@@ -61,7 +61,7 @@ func (r *rule) canBeNamed() bool {
 func outsideQuotes(line string, change func(string) string) string {
 	var changed strings.Builder
 	end := 0
-	for _, text := range quotedText.FindAllStringIndex(line, -1) {
+	for _, text := range quotedText().FindAllStringIndex(line, -1) {
 		changed.WriteString(change(line[end:text[0]]))
 		changed.WriteString(line[text[0]:text[1]])
 		end = text[1]
@@ -71,7 +71,7 @@ func outsideQuotes(line string, change func(string) string) string {
 
 // maskIptablesMarks takes weft's bit out of the masks in a rule of iptables or of ip rule.
 func maskIptablesMarks(line string) string {
-	line = maskedValue.ReplaceAllStringFunc(line, func(option string) string {
+	line = maskedValue().ReplaceAllStringFunc(line, func(option string) string {
 		flag, text, _ := strings.Cut(option, " ")
 		value, mask, _ := parseMaskedValue(text) // The pattern matches only numbers.
 		if mask&datapath.AcceptMark == 0 {
@@ -79,7 +79,7 @@ func maskIptablesMarks(line string) string {
 		}
 		return fmt.Sprintf("%s %#x/%#x", flag, value&otherBits, mask&otherBits)
 	})
-	return copyMask.ReplaceAllStringFunc(line, func(option string) string {
+	return copyMask().ReplaceAllStringFunc(line, func(option string) string {
 		flag, text, _ := strings.Cut(option, " ")
 		mask, _ := parseNumber(text)
 		return fmt.Sprintf("%s %#x", flag, mask&otherBits)
@@ -88,8 +88,8 @@ func maskIptablesMarks(line string) string {
 
 // maskNftMarks makes a rule of nftables ignore and keep weft's bit.
 func maskNftMarks(line string) string {
-	line = nftMarkMatch.ReplaceAllStringFunc(line, func(match string) string {
-		parts := nftMarkMatch.FindStringSubmatch(match)
+	line = nftMarkMatch().ReplaceAllStringFunc(line, func(match string) string {
+		parts := nftMarkMatch().FindStringSubmatch(match)
 		mask, _ := parseNumber(cmp.Or(parts[2], "0xffffffff"))
 		if mask&datapath.AcceptMark == 0 {
 			return match
@@ -100,5 +100,5 @@ func maskNftMarks(line string) string {
 		}
 		return fmt.Sprintf("%s & %#x %s", parts[1], mask&otherBits, rest)
 	})
-	return nftMarkConstant.ReplaceAllString(line, fmt.Sprintf("meta mark set meta mark & %#x | $1", datapath.AcceptMark))
+	return nftMarkConstant().ReplaceAllString(line, fmt.Sprintf("meta mark set meta mark & %#x | $1", datapath.AcceptMark))
 }

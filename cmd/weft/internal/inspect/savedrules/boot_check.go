@@ -4,11 +4,12 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // checkTimeout limits one run of nft.
@@ -16,9 +17,9 @@ const checkTimeout = 20 * time.Second
 
 var (
 	// hookDevice matches the link of a chain, in the forms that nft's versions print.
-	hookDevice = regexp.MustCompile(`device "([^"]+)"|devices = \{ "?([^\s",]+)"? \}`)
+	hookDevice = lazyregexp.New(`device "([^"]+)"|devices = \{ "?([^\s",]+)"? \}`)
 	// nftError matches an error of nft.
-	nftError = regexp.MustCompile(`Error: (.*)`)
+	nftError = lazyregexp.New(`Error: (.*)`)
 )
 
 // BootError returns why the host's nft would refuse weft's rules in the file at boot, or "" if it would not. cards
@@ -40,7 +41,7 @@ func (f File) BootError(ctx context.Context, cards []string) (string, error) {
 	if c.ProcessState == nil || ctx.Err() != nil {
 		return "", fmt.Errorf("check weft's rules in %s: %w", f.Path, err)
 	}
-	match := nftError.FindSubmatch(out)
+	match := nftError().FindSubmatch(out)
 	if match == nil {
 		return c.ProcessState.String(), nil
 	}
@@ -53,8 +54,8 @@ func (f File) rulesAtBoot(cards []string) string {
 	for _, t := range f.tables {
 		lines = append(lines, t.lines...)
 	}
-	return hookDevice.ReplaceAllStringFunc(strings.Join(lines, "\n")+"\n", func(device string) string {
-		match := hookDevice.FindStringSubmatch(device)
+	return hookDevice().ReplaceAllStringFunc(strings.Join(lines, "\n")+"\n", func(device string) string {
+		match := hookDevice().FindStringSubmatch(device)
 		if slices.Contains(cards, match[1]+match[2]) {
 			return `device "lo"`
 		}

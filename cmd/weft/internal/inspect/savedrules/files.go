@@ -5,13 +5,13 @@ package savedrules
 import (
 	"cmp"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // usualFiles has patterns for the files in which distributions and their guides keep the output of nft list ruleset.
@@ -21,17 +21,17 @@ var usualFiles = []string{
 }
 
 var (
-	tableStart = regexp.MustCompile(`^\W*table\s+(\w+)\s+([^\s{]+)\s*\{`)
+	tableStart = lazyregexp.New(`^\W*table\s+(\w+)\s+([^\s{]+)\s*\{`)
 	// ownName matches the name of an instance's tables, and that of its backup of the records.
-	ownName = regexp.MustCompile(`^(` + datapath.TableName + `(?:_\w+)?)(\.records)?$`)
+	ownName = lazyregexp.New(`^(` + datapath.TableName + `(?:_\w+)?)(\.records)?$`)
 	// forwardRule matches weft's rules in iptables' FORWARD, for sed -E too. If a saved rule had its comment in a match
 	// of xt_comment, nft has omitted or misplaced it.
-	forwardRule = regexp.MustCompile(`accept comment "(weft|weft_\w+)"|^\s*mark and 0x10000000 == .*accept`)
+	forwardRule = lazyregexp.New(`accept comment "(weft|weft_\w+)"|^\s*mark and 0x10000000 == .*accept`)
 	// bareAccept matches what nft 1.0.6 prints for these rules if iptables' extensions are not installed. A comment in
 	// a match of xt_comment is lost too.
-	bareAccept = regexp.MustCompile(`^\s*counter( packets \d+ bytes \d+)? accept\s*($|#|;|comment "weft(_\w+)?")`)
+	bareAccept = lazyregexp.New(`^\s*counter( packets \d+ bytes \d+)? accept\s*($|#|;|comment "weft(_\w+)?")`)
 	// stringOrComment matches the parts of a line in which braces do not count.
-	stringOrComment = regexp.MustCompile(`"[^"]*"|#.*`)
+	stringOrComment = lazyregexp.New(`"[^"]*"|#.*`)
 )
 
 // File is a saved ruleset that has rules of weft's.
@@ -74,7 +74,7 @@ func Find(root string) (files []File) {
 func parse(text string) (f File) {
 	tables := splitTables(text)
 	for _, t := range tables {
-		name := ownName.FindStringSubmatch(t.name)
+		name := ownName().FindStringSubmatch(t.name)
 		// A user's own table may have a name like weft_extra.
 		if name != nil && (name[1] == datapath.TableName || name[2] != "" || slices.ContainsFunc(t.lines, hasTag)) {
 			f.instances = append(f.instances, name[1])
@@ -105,11 +105,11 @@ func (f *File) addForwardRules(t table) {
 		if !inForward {
 			continue
 		}
-		if match := forwardRule.FindStringSubmatch(line); match != nil {
+		if match := forwardRule().FindStringSubmatch(line); match != nil {
 			f.forward = append(f.forward, line)
 			f.instances = append(f.instances, cmp.Or(match[1], datapath.TableName))
 			f.reformatted = f.reformatted || !t.asListed()
-		} else if bareAccept.MatchString(line) {
+		} else if bareAccept().MatchString(line) {
 			f.unnamedAccept = true
 		}
 	}
@@ -121,7 +121,7 @@ func splitTables(text string) (tables []table) {
 		if strings.HasPrefix(strings.TrimSpace(line), "#") {
 			continue
 		}
-		if start := tableStart.FindStringSubmatch(line); start != nil {
+		if start := tableStart().FindStringSubmatch(line); start != nil {
 			tables = append(tables, table{family: start[1], name: start[2]})
 			depth = 0
 		} else if depth <= 0 {
@@ -129,7 +129,7 @@ func splitTables(text string) (tables []table) {
 		}
 		last := &tables[len(tables)-1]
 		last.lines = append(last.lines, strings.TrimRight(line, " \t\r\n"))
-		code := stringOrComment.ReplaceAllString(line, "")
+		code := stringOrComment().ReplaceAllString(line, "")
 		depth += strings.Count(code, "{") - strings.Count(code, "}")
 	}
 	return tables
@@ -146,7 +146,7 @@ func (f File) Has(tableName string) bool { return slices.Contains(f.instances, t
 
 // ForwardsEverything reports whether FORWARD has a rule that looks like weft's without its mark match.
 func (f File) ForwardsEverything() bool {
-	return f.unnamedAccept || slices.ContainsFunc(f.forward, bareAccept.MatchString)
+	return f.unnamedAccept || slices.ContainsFunc(f.forward, bareAccept().MatchString)
 }
 
 // Remedy returns the command that copies the file, deletes weft's rules from it, and checks the rest. The copy is in
@@ -164,7 +164,7 @@ func (f File) Remedy() string {
 	names := slices.Compact(slices.Sorted(slices.Values(f.instances)))
 	script := `/^table \w+ (` + strings.Join(names, "|") + `)(\.records)? /,/^}/d`
 	if len(f.forward) > 0 {
-		script += `; /^table ip6? filter /,/^}/{/chain FORWARD /,/^\s*}/{/` + forwardRule.String() + `/d}}`
+		script += `; /^table ip6? filter /,/^}/{/chain FORWARD /,/^\s*}/{/` + forwardRule().String() + `/d}}`
 	}
 	return backup + " && " + steps.Line("sed", "-Ei", "--follow-symlinks", script, f.Path) + " && " + check
 }

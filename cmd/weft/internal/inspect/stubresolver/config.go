@@ -5,12 +5,13 @@ import (
 	"io"
 	"net/netip"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/miekg/dns"
 	"golang.org/x/sys/unix"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 const (
@@ -34,7 +35,7 @@ type Config struct {
 	search    *dns.ClientConfig
 }
 
-var upstreamsComment = regexp.MustCompile(`(?m)^# ExtServers: \[(.*)\]`)
+var upstreamsComment = lazyregexp.New(`(?m)^# ExtServers: \[(.*)\]`)
 
 const noUpstreamsComment = "# NO EXTERNAL NAMESERVERS DEFINED"
 
@@ -61,7 +62,7 @@ func ReadResolvConf(resolvConfPath string) (c Config, err error) {
 	c.search.Search = c.search.Search[:min(len(c.search.Search), maxSearchDomains)]
 	c.Servers = ParseServers(c.search.Servers)
 	c.NoUpstreams = strings.Contains(text, noUpstreamsComment)
-	if m := upstreamsComment.FindStringSubmatch(text); m != nil {
+	if m := upstreamsComment().FindStringSubmatch(text); m != nil {
 		c.Upstreams = ParseServers(strings.Fields(m[1]))
 		c.forwarded = ParseServers(strings.Fields(strings.NewReplacer("host(", "", ")", "").Replace(m[1])))
 	}

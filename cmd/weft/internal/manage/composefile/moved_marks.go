@@ -1,18 +1,19 @@
 package composefile
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // blockKey matches a line with a key and at most an anchor and a tag.
-var blockKey = regexp.MustCompile(`^[^#]*:( +[&!]\S+)* *$`)
+var blockKey = lazyregexp.New(`^[^#]*:( +[&!]\S+)* *$`)
 
 // rejoinMarks returns marks to their keys. Formatters such as dclint move the comment after a key into its block.
 func (d *document) rejoinMarks() {
 	for i := len(d.lines) - 1; i > 0; i-- {
 		key, comment := d.lines[i-1], d.lines[i]
-		if comment.isCode() || comment.indent() <= key.indent() || !blockKey.MatchString(key.text) {
+		if comment.isCode() || comment.indent() <= key.indent() || !blockKey().MatchString(key.text) {
 			continue
 		}
 		joined := key

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -110,12 +110,12 @@ func writeOptions(b *strings.Builder, indent, heading string, options map[string
 	}
 }
 
-var plainScalar = regexp.MustCompile(`^[a-zA-Z][\w.:/-]*\w$`)
+var plainScalar = lazyregexp.New(`^[a-zA-Z][\w.:/-]*\w$`)
 
 // yamlText returns a scalar that YAML reads as this text.
 func yamlText(text string) string {
 	_, isBool := input.Bool(text)
-	if plainScalar.MatchString(text) && !isBool && !strings.EqualFold(text, "null") {
+	if plainScalar().MatchString(text) && !isBool && !strings.EqualFold(text, "null") {
 		return text
 	}
 	return strconv.Quote(text)

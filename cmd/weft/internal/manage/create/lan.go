@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/lanlink"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/slaac"
 )
@@ -129,7 +129,7 @@ func (c Command) planLAN(r Request) (network, lan, error) {
 }
 
 // vlanName matches the name of a VLAN interface, as in eth0.10 and eth0.10.20.
-var vlanName = regexp.MustCompile(`^(.+?)(\.\d+){1,2}$`)
+var vlanName = lazyregexp.New(`^(.+?)(\.\d+){1,2}$`)
 
 // findLAN returns the LAN of the given parent, else the one with the given addresses, else that of the default route.
 func findLAN(host hostinfo.Topology, n network) (lan, error) {
@@ -198,7 +198,7 @@ func namedLAN(host hostinfo.Topology, parent string, wanted netip.Addr, advice s
 	}
 	i := find(parent)
 	if i < 0 {
-		if m := vlanName.FindStringSubmatch(parent); m != nil && find(m[1]) >= 0 {
+		if m := vlanName().FindStringSubmatch(parent); m != nil && find(m[1]) >= 0 {
 			return lan{Name: parent, newVLAN: true}, nil
 		}
 		return lan{}, argumentErrorf("--parent %s: no such interface; %s", parent, advice)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/ipam/space"
 )
 
@@ -43,11 +43,11 @@ type Request struct {
 }
 
 // networkName matches the names that need no quotes in a shell, and cannot be taken for a flag.
-var networkName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]*$`)
+var networkName = lazyregexp.New(`^[a-zA-Z0-9][\w.-]*$`)
 
 // Parse checks the flags for a network.
 func (f Flags) Parse(name string) (r Request, err error) {
-	if !networkName.MatchString(name) || space.CheckName(name) != nil {
+	if !networkName().MatchString(name) || space.CheckName(name) != nil {
 		return r, fmt.Errorf("%q: not a network name; use up to 63 letters, digits, dots, dashes and underscores, and begin with a letter or digit", name)
 	}
 	if slices.Contains([]string{"bridge", "host", "none"}, name) {
@@ -67,7 +67,7 @@ func (f Flags) Parse(name string) (r Request, err error) {
 		return r, err
 	}
 	r = Request{lan: f.LAN, overlay: f.Overlay, plugin: f.Plugin}
-	if text := strings.TrimSpace(rangeDashes.Replace(f.Range)); shortRange.MatchString(text) {
+	if text := strings.TrimSpace(rangeDashes.Replace(f.Range)); shortRange().MatchString(text) {
 		r.shortRange = text
 		f.Range = ""
 	}
@@ -177,7 +177,7 @@ func parseSubnet(text string) (netip.Prefix, error) {
 // rangeDashes replaces what the pages of routers put between the ends of a range.
 var rangeDashes = strings.NewReplacer("–", "-", "~", "-", " to ", "-")
 
-var shortRange = regexp.MustCompile(`^\d+ *- *\d+$`)
+var shortRange = lazyregexp.New(`^\d+ *- *\d+$`)
 
 // parseRange reads a range, a subnet or one address.
 func parseRange(text string) (netipx.IPRange, error) {

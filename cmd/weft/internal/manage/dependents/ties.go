@@ -2,11 +2,11 @@ package dependents
 
 import (
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // mayNeed reports whether a container has a way to use another one. Links need a common network, and volumes_from gives
@@ -38,7 +38,7 @@ func isDirectory(path string) bool {
 }
 
 // settingWord matches a number, an IPv4 address or a name in a variable or an argument.
-var settingWord = regexp.MustCompile(`[\w.-]+`)
+var settingWord = lazyregexp.New(`[\w.-]+`)
 
 // reachesThroughHost reports whether a container is set up to use the published ports or the address of another one.
 // Nearly every container could, so it takes a sign: the host's network, an entry in /etc/hosts, or a mention.
@@ -58,7 +58,7 @@ func reachesThroughHost(c, other engine.Container) bool {
 		}
 	}
 	settings := strings.Join(slices.Concat(c.Config.Cmd, c.Config.Env, c.HostConfig.ExtraHosts, c.HostConfig.DNS), " ")
-	return slices.ContainsFunc(settingWord.FindAllString(settings, -1), func(word string) bool { return slices.Contains(targets, word) })
+	return slices.ContainsFunc(settingWord().FindAllString(settings, -1), func(word string) bool { return slices.Contains(targets, word) })
 }
 
 // endedFromOutside has the exit codes of SIGKILL and SIGTERM, and the one that Docker records after a power cut.

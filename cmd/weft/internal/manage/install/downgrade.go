@@ -4,16 +4,16 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"golang.org/x/mod/semver"
 
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/release"
 )
 
 // numberedDescription matches a plugin's description that has a version number. The commands of other releases read it.
-var numberedDescription = regexp.MustCompile(`^weft (\d+\.\d+\.\d+[\w.+-]*):`)
+var numberedDescription = lazyregexp.New(`^weft (\d+\.\d+\.\d+[\w.+-]*):`)
 
 // versionNumber returns the number in a plugin's config.json, or "". Docker has that file for a disabled plugin too.
 // The plugin's program is no safe source: the plugin can rewrite it, so it must not run with this command's rights.
@@ -24,7 +24,7 @@ func versionNumber(config []byte) string {
 }
 
 func describedNumber(description string) string {
-	if m := numberedDescription.FindStringSubmatch(description); m != nil {
+	if m := numberedDescription().FindStringSubmatch(description); m != nil {
 		return m[1]
 	}
 	return ""

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // compose is the program Compose, with the arguments that select a project.
@@ -61,7 +61,7 @@ func (c compose) outputs(ctx context.Context) (stdout []byte, stderr string, err
 }
 
 // unsetVariable matches the warning of Compose about a variable without a value.
-var unsetVariable = regexp.MustCompile(`The \\?"?(\w+)\\?"? variable is not set`)
+var unsetVariable = lazyregexp.New(`The \\?"?(\w+)\\?"? variable is not set`)
 
 // allProfiles is the value of --profile that enables all.
 const allProfiles = "*"
@@ -92,18 +92,18 @@ func (c compose) readConfig(ctx context.Context) (config, error) {
 }
 
 // missingVariable matches what Compose 2 and Compose 1 print about a variable without a value.
-var missingVariable = regexp.MustCompile(`variable|Missing mandatory value`)
+var missingVariable = lazyregexp.New(`variable|Missing mandatory value`)
 
 // configError adds advice to an error of Compose's config that a missing variable may have caused.
 func configError(warnings string, err error) error {
-	if err != nil && missingVariable.MatchString(warnings) {
+	if err != nil && missingVariable().MatchString(warnings) {
 		return fmt.Errorf("%w; if sudo dropped a variable, use sudo -E", err)
 	}
 	return err
 }
 
 func unsetVariables(warnings string) (names []string) {
-	for _, match := range unsetVariable.FindAllStringSubmatch(warnings, -1) {
+	for _, match := range unsetVariable().FindAllStringSubmatch(warnings, -1) {
 		names = append(names, match[1])
 	}
 	slices.Sort(names)

@@ -15,13 +15,14 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/safefile"
 )
 
 // listComment precedes the line that weft adds to .env.
 const listComment = "# weft migrate added the next line, and weft migrate --undo removes it."
 
-var addedList = regexp.MustCompile(`(?:^|\r?\n)` + regexp.QuoteMeta(listComment) + `\r?\nCOMPOSE_FILE=.*\n?`)
+var addedList = lazyregexp.New(`(?:^|\r?\n)` + regexp.QuoteMeta(listComment) + `\r?\nCOMPOSE_FILE=.*\n?`)
 
 // dotEnvEscapes escapes a text for use between double quotes in .env.
 var dotEnvEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, `$`, `\$`)
@@ -80,7 +81,7 @@ func (o Options) lookUpWith(earlier map[string]string) func(string) (string, boo
 // addedFiles returns the files that weft's line in the .env of a directory yields, if there is such a line.
 func (o Options) addedFiles(dir, separator string) []string {
 	text, _ := readFile(filepath.Join(dir, ".env"))
-	line := addedList.FindString(text)
+	line := addedList().FindString(text)
 	if line == "" {
 		return nil
 	}
@@ -91,7 +92,7 @@ func (o Options) addedFiles(dir, separator string) []string {
 // listIsShadowed reports whether a line below weft's replaces COMPOSE_FILE instead of extending it.
 func (o Options) listIsShadowed(path string) bool {
 	text, _ := readFile(path)
-	at := addedList.FindStringIndex(text)
+	at := addedList().FindStringIndex(text)
 	if at == nil {
 		return false
 	}
@@ -135,7 +136,7 @@ func listLines(list string) string {
 
 // withoutList returns the text of a .env without the lines that weft added.
 func withoutList(text string) string {
-	at := addedList.FindStringIndex(text)
+	at := addedList().FindStringIndex(text)
 	if at == nil {
 		return text
 	}

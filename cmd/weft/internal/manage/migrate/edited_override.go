@@ -13,12 +13,13 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/plugin"
 )
 
 var (
-	headerLine = regexp.MustCompile(regexp.QuoteMeta(header) + `[^\r\n]*\r?\n?`)
-	codeLine   = regexp.MustCompile(`(?m)^\x{FEFF}?[ \t]*[\w"'{]`)
+	headerLine = lazyregexp.New(regexp.QuoteMeta(header) + `[^\r\n]*\r?\n?`)
+	codeLine   = lazyregexp.New(`(?m)^\x{FEFF}?[ \t]*[\w"'{]`)
 )
 
 // keepEditedOverride makes --undo treat an override with lines of the user as one of the user's files.
@@ -50,8 +51,8 @@ func usersPart(text string) (string, error) {
 	if yaml.Unmarshal([]byte(writtenPart(text)), &written) == nil && written != nil {
 		settings = composefile.Flatten(written)
 	}
-	rest := headerLine.ReplaceAllString(text, "")
-	if codeLine.MatchString(rest) {
+	rest := headerLine().ReplaceAllString(text, "")
+	if codeLine().MatchString(rest) {
 		var err error
 		if rest, err = composefile.Unset(rest, settings); err != nil {
 			return "", err
@@ -63,7 +64,7 @@ func usersPart(text string) (string, error) {
 	switch {
 	case strings.Trim(rest, "\uFEFF \t\r\n") == "":
 		return "", nil
-	case !codeLine.MatchString(rest): // Compose refuses a file that has only comments.
+	case !codeLine().MatchString(rest): // Compose refuses a file that has only comments.
 		return strings.TrimSuffix(rest, "\n") + "\nservices: {}\n", nil
 	}
 	return rest, nil
@@ -72,7 +73,7 @@ func usersPart(text string) (string, error) {
 // writtenPart returns the consecutive lines of an override that have its checksum, or "".
 func writtenPart(text string) string {
 	text = strings.ReplaceAll(text, "\r\n", "\n")
-	first := headerLine.FindString(text)
+	first := headerLine().FindString(text)
 	_, below, _ := strings.Cut(text, "\nnetworks:\n")
 	end := 0
 	for line := range strings.Lines(below) {
@@ -151,7 +152,7 @@ func hasWeftOptions(text, key string) bool {
 // plannedWithHeader returns the content of a file while the networks move. An override keeps its header until the end,
 // so that the same command finds it after a kill.
 func (f userFile) plannedWithHeader() string {
-	first := headerLine.FindString(f.text)
+	first := headerLine().FindString(f.text)
 	if first == "" {
 		return f.planned
 	}

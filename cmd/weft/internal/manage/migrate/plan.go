@@ -192,7 +192,7 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 func (p *Plan) checkEdits() error {
 	f := p.files
 	text, _ := readFile(f.dotEnv) // Compose reports a .env that it cannot read.
-	line := addedList.FindString(text)
+	line := addedList().FindString(text)
 	p.hasList = strings.Contains(line, filepath.Base(f.override))
 	if p.options.Undo && len(p.options.Files) == 0 && !linksElsewhere(f.dotEnv) { // The override may be gone, and its name with it.
 		p.hasList = line != ""

@@ -5,11 +5,11 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // resolve has Compose read the project with all its profiles, so that the networks of each move. A profile that is not
@@ -56,7 +56,7 @@ func servicesInUse(ctx context.Context, c compose, all []engine.Container) ([]st
 }
 
 // notInProjectName matches what Compose 1 removes from the name of a project.
-var notInProjectName = regexp.MustCompile(`[^-_a-z0-9]`)
+var notInProjectName = lazyregexp.New(`[^-_a-z0-9]`)
 
 // nameForV1 returns the project's name, which no command of Compose 1 prints.
 //
@@ -64,7 +64,7 @@ var notInProjectName = regexp.MustCompile(`[^-_a-z0-9]`)
 func (p *Plan) nameForV1() (string, error) {
 	dir, err := filepath.Abs(p.files.workingDir())
 	name := cmp.Or(p.options.Project, p.options.variable(dir, "COMPOSE_PROJECT_NAME"), filepath.Base(dir))
-	return notInProjectName.ReplaceAllString(strings.ToLower(name), ""), err
+	return notInProjectName().ReplaceAllString(strings.ToLower(name), ""), err
 }
 
 // withProfiles enables the profiles of the services that have containers, and of those that they depend on.

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // This file refuses a project that could be stopped, but not started again. A rollback would fail in the same way.
@@ -117,13 +117,13 @@ func (p *Plan) checkFurtherImages(ctx context.Context, service string) error {
 
 // lacksSomething matches the errors in which Compose misses something that the project names. Its dry run also fails for
 // reasons of its own, and an old Compose has none.
-var lacksSomething = regexp.MustCompile(`external.*(not found|not be found)|no such file or directory|requires? Docker |not support|unsupported`)
+var lacksSomething = lazyregexp.New(`external.*(not found|not be found)|no such file or directory|requires? Docker |not support|unsupported`)
 
 // rehearseRecreation has Compose go through the recreation as a dry run. That covers all that Compose itself looks up for
 // it, such as external networks and volumes, seccomp profiles and its plugin for models.
 func (p *Plan) rehearseRecreation(ctx context.Context) error {
 	_, _, err := p.dryRunOfUp("--force-recreate").outputs(ctx)
-	if err == nil || !lacksSomething.MatchString(err.Error()) {
+	if err == nil || !lacksSomething().MatchString(err.Error()) {
 		return nil
 	}
 	return fmt.Errorf("the containers could not be created again (%w); provide that, or take it out of the project, and first type: %s",

@@ -3,12 +3,12 @@ package migrate
 import (
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // keepSubnets writes down the subnets that Docker has chosen, if something names one of them. Otherwise they stay
@@ -45,13 +45,13 @@ func (p *Plan) keepSubnets(override map[string]network) {
 
 // ipv4Like and ipv6Like match what may be an address or a subnet in a text.
 var (
-	ipv4Like = regexp.MustCompile(`\d+(\.\d+){3}(/\d+)?`)
-	ipv6Like = regexp.MustCompile(`(?i)\b[\da-f]{4}:[\da-f:]+(/\d+)?`)
+	ipv4Like = lazyregexp.New(`\d+(\.\d+){3}(/\d+)?`)
+	ipv6Like = lazyregexp.New(`(?i)\b[\da-f]{4}:[\da-f:]+(/\d+)?`)
 )
 
 // prefixesIn returns the addresses and subnets in a text.
 func prefixesIn(text string) (list []netip.Prefix) {
-	for _, word := range slices.Concat(ipv4Like.FindAllString(text, -1), ipv6Like.FindAllString(text, -1)) {
+	for _, word := range slices.Concat(ipv4Like().FindAllString(text, -1), ipv6Like().FindAllString(text, -1)) {
 		list = append(list, hostrules.ParsePrefix(word))
 	}
 	return list

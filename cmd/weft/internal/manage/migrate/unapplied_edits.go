@@ -3,11 +3,11 @@ package migrate
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // checkUnappliedEdits names the containers that Compose would recreate anyway. It refuses only if an omitted
@@ -38,7 +38,7 @@ func (p *Plan) checkUnappliedEdits(ctx context.Context) error {
 }
 
 // wouldRecreate matches the line in which a dry run of Compose names an outdated container.
-var wouldRecreate = regexp.MustCompile(`Container (\S+) +Recreate\b`)
+var wouldRecreate = lazyregexp.New(`Container (\S+) +Recreate\b`)
 
 // outdatedContainers returns the containers that up -d would recreate. That is not known with an old Compose, which
 // has no dry run, or halfway through a migration.
@@ -47,7 +47,7 @@ func (p *Plan) outdatedContainers(ctx context.Context) (names []string, known bo
 		return nil, false
 	}
 	out, progress, err := p.dryRunOfUp().outputs(ctx)
-	for _, match := range wouldRecreate.FindAllStringSubmatch(string(out)+progress, -1) {
+	for _, match := range wouldRecreate().FindAllStringSubmatch(string(out)+progress, -1) {
 		names = append(names, match[1])
 	}
 	slices.Sort(names)

@@ -2,9 +2,10 @@ package settings
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // InputError is an error in the settings that the user gave. It contains no secret.
@@ -12,14 +13,14 @@ type InputError struct{ error }
 
 func inputErrorf(format string, args ...any) error { return InputError{fmt.Errorf(format, args...)} }
 
-var assignment = regexp.MustCompile(`(?s)^([\w.-]+)=(.*)$`)
+var assignment = lazyregexp.New(`(?s)^([\w.-]+)=(.*)$`)
 
 // Parse reads arguments of the form KEY=VALUE. An error names an argument by its position, because it may be part of
 // a password.
 func Parse(args []string) (Values, error) {
 	given := Values{}
 	for i, arg := range args {
-		match := assignment.FindStringSubmatch(arg)
+		match := assignment().FindStringSubmatch(arg)
 		if match == nil {
 			return nil, inputErrorf("setting %d of %d: not KEY=VALUE; write it as LOG_LEVEL=debug, and quote a value with spaces", i+1, len(args))
 		}

@@ -2,35 +2,35 @@ package compose
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/weftnet/weft/internal/dockerversion"
+	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
 // changesNetwork matches a clause of advice whose flags are for the network in question. Other flags are for another
 // network, or are part of a command to type.
-var changesNetwork = regexp.MustCompile(`create (the |that )?network |use -o `)
+var changesNetwork = lazyregexp.New(`create (the |that )?network |use -o `)
 
 // yamlOfFlags maps the flags of docker network create to the keys of a network in a Compose file. Flow style keeps the
 // advice in one line.
 var yamlOfFlags = []struct {
-	flag *regexp.Regexp
+	flag lazyregexp.Regexp
 	yaml string
 }{
-	{regexp.MustCompile(` -d ([^\s,]+)`), `driver: $1`},
-	{regexp.MustCompile(` -o ([\w.]+)='([^']*)'`), `driver_opts: {$1: "$2"}`},
-	{regexp.MustCompile(` -o ([\w.]+)=([^\s,]+)`), `driver_opts: {$1: "$2"}`},
-	{regexp.MustCompile(` -o ([\w.]+)=`), `driver_opts: {$1: VALUE}`},
-	{regexp.MustCompile(` --ipam-driver (\S+) --ipam-opt ([\w.]+)=([^\s,]+)`), `ipam: {driver: "$1", options: {$2: "$3"}}`},
-	{regexp.MustCompile(` --ipam-driver ([^\s,]+)`), `ipam: {driver: "$1"}`},
-	{regexp.MustCompile(` --ipam-opt ([\w.]+)=([^\s,]+)`), `ipam: {options: {$1: "$2"}}`},
-	{regexp.MustCompile(` --subnet and --gateway`), `ipam: {config: [{subnet: SUBNET, gateway: ADDRESS}]}`},
-	{regexp.MustCompile(` --subnet (\S+/\d+)`), `ipam: {config: [{subnet: "$1"}]}`},
-	{regexp.MustCompile(` --subnet`), `ipam: {config: [{subnet: SUBNET}]}`},
-	{regexp.MustCompile(` --ip-range`), `ipam: {config: [{subnet: SUBNET, ip_range: RANGE}]}`},
-	{regexp.MustCompile(` --internal`), `internal: true`},
-	{regexp.MustCompile(` --ipv6`), `enable_ipv6: true`},
+	{lazyregexp.New(` -d ([^\s,]+)`), `driver: $1`},
+	{lazyregexp.New(` -o ([\w.]+)='([^']*)'`), `driver_opts: {$1: "$2"}`},
+	{lazyregexp.New(` -o ([\w.]+)=([^\s,]+)`), `driver_opts: {$1: "$2"}`},
+	{lazyregexp.New(` -o ([\w.]+)=`), `driver_opts: {$1: VALUE}`},
+	{lazyregexp.New(` --ipam-driver (\S+) --ipam-opt ([\w.]+)=([^\s,]+)`), `ipam: {driver: "$1", options: {$2: "$3"}}`},
+	{lazyregexp.New(` --ipam-driver ([^\s,]+)`), `ipam: {driver: "$1"}`},
+	{lazyregexp.New(` --ipam-opt ([\w.]+)=([^\s,]+)`), `ipam: {options: {$1: "$2"}}`},
+	{lazyregexp.New(` --subnet and --gateway`), `ipam: {config: [{subnet: SUBNET, gateway: ADDRESS}]}`},
+	{lazyregexp.New(` --subnet (\S+/\d+)`), `ipam: {config: [{subnet: "$1"}]}`},
+	{lazyregexp.New(` --subnet`), `ipam: {config: [{subnet: SUBNET}]}`},
+	{lazyregexp.New(` --ip-range`), `ipam: {config: [{subnet: SUBNET, ip_range: RANGE}]}`},
+	{lazyregexp.New(` --internal`), `internal: true`},
+	{lazyregexp.New(` --ipv6`), `enable_ipv6: true`},
 }
 
 // NetworkAdvice returns advice about a network with YAML in place of flags, and says how to apply it. version is that
@@ -43,7 +43,7 @@ func NetworkAdvice(advice, version string) string {
 	}
 	clauses := strings.Split(advice, "; ")
 	for i, clause := range clauses {
-		if changesNetwork.MatchString(clause) {
+		if changesNetwork().MatchString(clause) {
 			clauses[i] = FlagsAsYAML(clause)
 		}
 	}
@@ -60,7 +60,7 @@ func NetworkAdvice(advice, version string) string {
 // FlagsAsYAML replaces the flags of docker network create in a clause.
 func FlagsAsYAML(clause string) string {
 	for _, f := range yamlOfFlags {
-		clause = f.flag.ReplaceAllString(clause, " `"+f.yaml+"`")
+		clause = f.flag().ReplaceAllString(clause, " `"+f.yaml+"`")
 	}
 	return strings.ReplaceAll(clause, " --mac-address", " `mac_address: ADDRESS` in its service")
 }

@@ -15,7 +15,7 @@ func TestAdviceNamesCommands(t *testing.T) {
 		HostAlone:       "weft cluster join",
 		RoutedPolicy:    "weft cluster join",
 	} {
-		if got := kinds[code].Do; !strings.Contains(got, want) {
+		if got := kinds()[code].Do; !strings.Contains(got, want) {
 			t.Errorf("%s advises %q, want %q in it", code, got, want)
 		}
 	}
@@ -23,7 +23,7 @@ func TestAdviceNamesCommands(t *testing.T) {
 
 func TestAdviceNamesPortsOfSwarm(t *testing.T) {
 	for code, want := range map[Code]string{HostUnreachable: "7948", HostIndirect: "7948", HostRelayed: "7958"} {
-		if got := kinds[code].Do; !strings.Contains(got, want+" in a swarm") {
+		if got := kinds()[code].Do; !strings.Contains(got, want+" in a swarm") {
 			t.Errorf("%s advises %q, want port %s in it", code, got, want)
 		}
 	}

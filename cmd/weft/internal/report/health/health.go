@@ -56,7 +56,7 @@ type Finding struct {
 
 // Of returns a finding of this kind.
 func (c Code) Of(subject, format string, args ...any) Finding {
-	return Finding{Kind: kinds[c].with(c), Subject: subject, Detail: fmt.Sprintf(format, args...)}
+	return Finding{Kind: kinds()[c].with(c), Subject: subject, Detail: fmt.Sprintf(format, args...)}
 }
 
 func (k Kind) with(c Code) Kind { k.Code = c; return k }
@@ -126,8 +126,8 @@ func (f Finding) String() string {
 // Kinds returns all kinds, sorted by code.
 func Kinds() []Kind {
 	var list []Kind
-	for _, c := range slices.Sorted(maps.Keys(kinds)) {
-		list = append(list, kinds[c].with(c))
+	for _, c := range slices.Sorted(maps.Keys(kinds())) {
+		list = append(list, kinds()[c].with(c))
 	}
 	return list
 }
@@ -153,8 +153,8 @@ func Sort(list []Finding) {
 
 // causes returns the codes that often cause c, directly or indirectly.
 func (c Code) causes() []Code {
-	list := slices.Clone(kinds[c].From)
-	for _, from := range kinds[c].From {
+	list := slices.Clone(kinds()[c].From)
+	for _, from := range kinds()[c].From {
 		list = append(list, from.causes()...)
 	}
 	return list

@@ -20,7 +20,7 @@ func TestEveryFindingKindIsComplete(t *testing.T) {
 			t.Errorf("%s is not complete: %+v", k.Code, k)
 		}
 		for _, c := range k.From {
-			if _, ok := kinds[c]; !ok {
+			if _, ok := kinds()[c]; !ok {
 				t.Errorf("%s follows from %s, which does not exist", k.Code, c)
 			}
 		}

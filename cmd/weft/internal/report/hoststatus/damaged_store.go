@@ -1,18 +1,18 @@
 package hoststatus
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/store"
 )
 
-var storeFile = regexp.MustCompile(`/([\w-]+\.db): `)
+var storeFile = lazyregexp.New(`/([\w-]+\.db): `)
 
 // DamagedFile returns the name of the damaged file in the state directory that has made the plugin fail, or "".
 func (d Host) DamagedFile() string {
-	match := storeFile.FindStringSubmatch(d.Error)
+	match := storeFile().FindStringSubmatch(d.Error)
 	if match == nil || !strings.Contains(d.Error, store.ErrDamaged.Error()) {
 		return ""
 	}

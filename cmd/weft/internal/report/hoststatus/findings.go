@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/errtext"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
@@ -115,13 +115,13 @@ func (d Host) Findings() []health.Finding {
 // wrongSetting returns the finding for a line that begins with the name of a setting.
 func wrongSetting(line string) health.Finding {
 	f := health.SettingWrong.Of("", "%s", line)
-	if name := settingName.FindString(line); name != "" {
+	if name := settingName().FindString(line); name != "" {
 		f.Do = strings.Replace(f.Do, "KEY", name, 1)
 	}
 	return f
 }
 
-var settingName = regexp.MustCompile(`^[A-Z_]+\b`)
+var settingName = lazyregexp.New(`^[A-Z_]+\b`)
 
 // antispoofUndecided returns the finding for a stored network that has no setting for anti-spoofing.
 func antispoofUndecided(n status.Network) health.Finding {

@@ -1,10 +1,10 @@
 package hoststatus
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -14,22 +14,22 @@ const removedPrefix = "not wanted, removed: "
 // repairKinds maps the log lines of a repair to the objects that they concern. The first match applies. A pattern's
 // group captures the name of an interface.
 var repairKinds = []struct {
-	pattern *regexp.Regexp
+	pattern lazyregexp.Regexp
 	object  string
 }{
-	{regexp.MustCompile(`^nft `), "firewall rules"},
-	{regexp.MustCompile(`^ip6?tables`), "rules in the firewall's FORWARD chain"},
-	{regexp.MustCompile(`^sysctl |^\S+: accept_ra=`), "kernel settings for forwarding"},
-	{regexp.MustCompile(`^route |^\S+: route to `), "routes"},
-	{regexp.MustCompile(`^rule |: routing rule `), "routing rules"},
-	{regexp.MustCompile(`^neigh |^bridge fdb |: \d+ (?:neighbors|forwarding entries)$`), "forwarding entries for containers"},
-	{regexp.MustCompile(`^tc |^veth \S+: (?:\d+ bit/s|redirected to )`), "rate limits"},
-	{regexp.MustCompile(`^listen `), "listeners for published ports"},
-	{regexp.MustCompile(`^ovs port (\S+)`), "Open vSwitch port"},
-	{regexp.MustCompile(`^link (?:add link \S+ name|add|set) (\S+)`), "interface"},
-	{regexp.MustCompile(`^(?:addr add \S+|bridge link set) dev (\S+)`), "interface"},
-	{regexp.MustCompile(`^link show (\S+)`), "settings of interface"},
-	{regexp.MustCompile(`^(?:bridge|veth|vxlan|macvlan|ipvlan|vlan|dummy) (\S+): `), "interface"},
+	{lazyregexp.New(`^nft `), "firewall rules"},
+	{lazyregexp.New(`^ip6?tables`), "rules in the firewall's FORWARD chain"},
+	{lazyregexp.New(`^sysctl |^\S+: accept_ra=`), "kernel settings for forwarding"},
+	{lazyregexp.New(`^route |^\S+: route to `), "routes"},
+	{lazyregexp.New(`^rule |: routing rule `), "routing rules"},
+	{lazyregexp.New(`^neigh |^bridge fdb |: \d+ (?:neighbors|forwarding entries)$`), "forwarding entries for containers"},
+	{lazyregexp.New(`^tc |^veth \S+: (?:\d+ bit/s|redirected to )`), "rate limits"},
+	{lazyregexp.New(`^listen `), "listeners for published ports"},
+	{lazyregexp.New(`^ovs port (\S+)`), "Open vSwitch port"},
+	{lazyregexp.New(`^link (?:add link \S+ name|add|set) (\S+)`), "interface"},
+	{lazyregexp.New(`^(?:addr add \S+|bridge link set) dev (\S+)`), "interface"},
+	{lazyregexp.New(`^link show (\S+)`), "settings of interface"},
+	{lazyregexp.New(`^(?:bridge|veth|vxlan|macvlan|ipvlan|vlan|dummy) (\S+): `), "interface"},
 }
 
 // RepairSummary describes the most recent repair in words, with one line for each interface or kind of object.
@@ -48,7 +48,7 @@ func (d Host) RepairSummary() []string {
 func describeRepair(line string, owners map[string]string) string {
 	change, removed := strings.CutPrefix(line, removedPrefix)
 	for _, kind := range repairKinds {
-		match := kind.pattern.FindStringSubmatch(change)
+		match := kind.pattern().FindStringSubmatch(change)
 		if match == nil {
 			continue
 		}

@@ -2,11 +2,11 @@ package layout
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/remedy"
 )
 
@@ -25,13 +25,15 @@ func Wrap(text string, width int) string {
 }
 
 var (
-	codeLine = regexp.MustCompile(`^(?: {4}| *# |\+ )`)
+	codeLine = lazyregexp.New(`^(?: {4}| *# |\+ )`)
 	// indentedProse matches a sentence below a warning, and a flag in the help.
-	indentedProse = regexp.MustCompile(`^(?: {4}[A-Z][a-z]+ [a-z]| {6}--[a-z])`)
-	columnGap     = regexp.MustCompile(`\S {2,}`)
+	indentedProse = lazyregexp.New(`^(?: {4}[A-Z][a-z]+ [a-z]| {6}--[a-z])`)
+	columnGap     = lazyregexp.New(`\S {2,}`)
 )
 
-func isCode(line string) bool { return codeLine.MatchString(line) && !indentedProse.MatchString(line) }
+func isCode(line string) bool {
+	return codeLine().MatchString(line) && !indentedProse().MatchString(line)
+}
 
 // wrapLine breaks one line. A row of a table continues below the beginning of its last column.
 func wrapLine(line string, width int) string {
@@ -55,7 +57,7 @@ func wrapLine(line string, width int) string {
 // lastColumn returns the offset of the last column of a row that has a third of the width for its text, or 0.
 func lastColumn(line string, width int) (offset int) {
 	whole := unbreakable(line)
-	for _, match := range columnGap.FindAllStringIndex(line, -1) {
+	for _, match := range columnGap().FindAllStringIndex(line, -1) {
 		if end := match[1]; end < len(line) && !whole[end-1] && length(line[:end]) <= width*2/3 {
 			offset = end
 		}
@@ -155,13 +157,13 @@ func words(text string) (list []string) {
 }
 
 // quoted matches text in backquotes, and an argument in the shell's quotes.
-var quoted = regexp.MustCompile("`[^`]*`|\\B'[^']*'\\B")
+var quoted = lazyregexp.New("`[^`]*`|\\B'[^']*'\\B")
 
 // unbreakable marks the bytes of commands and of quoted text. If a broken command is pasted, the shell runs its first
 // line.
 func unbreakable(text string) []bool {
 	spans := remedy.CommandSpans(text)
-	for _, match := range quoted.FindAllStringIndex(text, -1) {
+	for _, match := range quoted().FindAllStringIndex(text, -1) {
 		spans = append(spans, remedy.Span{Start: match[0], End: match[1]})
 	}
 	marks := make([]bool, len(text))
