@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
@@ -98,7 +97,7 @@ func login(ctx context.Context, c Config, env func(string) string) (*gophercloud
 // the domain variables that every openrc file has.
 func credentials(c Config, env func(string) string) (auth gophercloud.AuthOptions, where gophercloud.EndpointOpts, secure *tls.Config, err error) {
 	if name := env("OS_CLOUD"); name != "" {
-		if err := checkTextFiles(env("OS_CLIENT_CONFIG_FILE"), c.CA, env("OS_CERT"), env("OS_KEY")); err != nil {
+		if err := cmp.Or(checkCloudsFiles(env), checkTextFiles(c.CA, env("OS_CERT"), env("OS_KEY"))); err != nil {
 			return auth, where, nil, fmt.Errorf("OS_CLOUD=%s: %w", name, err)
 		}
 		options := []clouds.ParseOption{clouds.WithCloudName(name), clouds.WithCACertPath(c.CA)}
@@ -161,21 +160,6 @@ func credentials(c Config, env func(string) string) (auth gophercloud.AuthOption
 	where = gophercloud.EndpointOpts{Region: env("OS_REGION_NAME"), Availability: gophercloud.Availability(strings.TrimSuffix(env("OS_INTERFACE"), "URL"))}
 	secure, err = trust(c.CA)
 	return auth, where, secure, err
-}
-
-// checkTextFiles refuses files that are too large or have no text, because Gophercloud reads them without a limit.
-// It leaves a missing file to Gophercloud, and also a pipe, which can be read only once.
-func checkTextFiles(paths ...string) error {
-	for _, path := range paths {
-		info, _ := os.Stat(path)
-		if info == nil || info.Mode()&fs.ModeNamedPipe != 0 {
-			continue
-		}
-		if _, err := input.ReadFile(path); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // trust returns a TLS configuration that trusts the CA in file, or the system's CAs if file is empty.
