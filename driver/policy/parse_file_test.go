@@ -125,6 +125,7 @@ func TestErrorsDoNotRepeatALongRule(t *testing.T) {
 		"egress_policy=any\nallow web" + groups.String() + " -> internet":  "egress_policy=any",
 		"policy=closed\nallow web -> db udp tcp 80" + ports.String():       "this means all ports",
 		"policy=closed\nallow web -> db tcp " + strings.Repeat("8", 900e3): "is not a port",
+		"deny web -> db:" + strings.Repeat("0", 900e3) + "80":              "has a port",
 	} {
 		_, err := ParseFile([]byte(text))
 		if err == nil || !strings.Contains(err.Error(), cause) || len(err.Error()) > 400 {

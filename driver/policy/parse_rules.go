@@ -214,7 +214,7 @@ func parseAddresses(word string) ([]Peer, error) {
 		return nil, fmt.Errorf("%q has a port; write it as %s tcp %d", clip(word), with.Addr(), with.Port())
 	}
 	if group, port, _ := strings.Cut(word, ":"); checkGroup(group) == nil && isPort(port) {
-		return nil, fmt.Errorf("%q has a port; write it as %s tcp %s", clip(word), group, port)
+		return nil, fmt.Errorf("%q has a port; write it as %s tcp %s", clip(word), group, clip(port))
 	}
 	subnets, err := input.Subnets(word)
 	var peers []Peer
