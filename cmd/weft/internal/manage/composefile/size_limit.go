@@ -46,8 +46,8 @@ func CheckSize(paths ...string) error {
 	return nil
 }
 
-// CheckSizeWithReferences is like CheckSize for Compose files and for those that they include or extend, unless a
-// variable names them. It limits what their aliases stand for too. dir is the project's directory.
+// CheckSizeWithReferences is like CheckSize for Compose files and for those that they include, extend or take variables
+// from, unless a variable names them. It limits what their aliases stand for too. dir is the project's directory.
 func CheckSizeWithReferences(dir string, paths []string) error {
 	var visited visitedFiles
 	for _, path := range paths {
@@ -100,21 +100,23 @@ func expandsTooFar(text []byte) bool {
 	}
 }
 
-// references returns the paths under include and extends.
+// references returns the paths under include, extends and env_file.
 func references(text []byte) (paths []string) {
 	var file struct {
 		Include  any
-		Services map[string]struct{ Extends struct{ File string } }
-	}
-	_ = yaml.Unmarshal(text, &file) // Decoding goes on after a value of another type, such as extends: NAME.
-	for _, s := range Flatten(file.Include) {
-		if path, isText := s.Value.(string); isText {
-			paths = append(paths, path)
+		Services map[string]struct {
+			Extends struct{ File string }
+			EnvFile any `yaml:"env_file"`
 		}
 	}
+	_ = yaml.Unmarshal(text, &file) // Decoding goes on after a value of another type, such as extends: NAME.
+	values := []any{file.Include}
 	for _, s := range file.Services {
-		if s.Extends.File != "" {
-			paths = append(paths, s.Extends.File)
+		values = append(values, s.Extends.File, s.EnvFile)
+	}
+	for _, s := range Flatten(values) {
+		if path, _ := s.Value.(string); path != "" {
+			paths = append(paths, path)
 		}
 	}
 	return paths

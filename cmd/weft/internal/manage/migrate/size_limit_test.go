@@ -46,12 +46,13 @@ func TestEndlessFilesAreRefusedBeforeComposeRuns(t *testing.T) {
 		envFiles []string
 		want     string
 	}{
-		"alias bomb":          {texts{"compose.yaml": bomb}, nil, "compose.yaml: " + aliases},
-		"in a later document": {texts{"compose.yaml": "name: shop\n---\n" + bomb}, nil, "compose.yaml: " + aliases},
-		"in an included file": {texts{"compose.yaml": "include: [db.yaml]\n", "db.yaml": bomb}, nil, "db.yaml: " + aliases},
-		"alias of itself":     {texts{"compose.yaml": "x-a: &a [*a]\n"}, nil, "compose.yaml: " + aliases},
-		"device as env file":  {texts{"compose.yaml": ""}, []string{"/dev/zero"}, device},
-		"included device":     {texts{"compose.yaml": "include: [/dev/zero]\n"}, nil, device},
+		"alias bomb":           {texts{"compose.yaml": bomb}, nil, "compose.yaml: " + aliases},
+		"in a later document":  {texts{"compose.yaml": "name: shop\n---\n" + bomb}, nil, "compose.yaml: " + aliases},
+		"in an included file":  {texts{"compose.yaml": "include: [db.yaml]\n", "db.yaml": bomb}, nil, "db.yaml: " + aliases},
+		"alias of itself":      {texts{"compose.yaml": "x-a: &a [*a]\n"}, nil, "compose.yaml: " + aliases},
+		"device as env file":   {texts{"compose.yaml": ""}, []string{"/dev/zero"}, device},
+		"a service's env_file": {texts{"compose.yaml": "services: {web: {env_file: [{path: /dev/zero}]}}\n"}, nil, device},
+		"included device":      {texts{"compose.yaml": "include: [/dev/zero]\n"}, nil, device},
 	} {
 		enterProject(t, c.files)
 		_, err := NewPlan(t.Context(), Options{EnvFiles: c.envFiles, Env: func(string) string { return "" }})
