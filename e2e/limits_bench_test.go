@@ -61,7 +61,7 @@ var limitedBenchmarks = []struct {
 	}},
 	{"memory", BenchmarkIdleMemory, []limit.Limit{
 		limit.AtMost(42, "resident memory with one network, MB"),
-		limit.AtMost(14, "anonymous memory with one network, MB"),
+		limit.AtMost(12, "anonymous memory with one network, MB"),
 	}},
 }
 
