@@ -2,6 +2,8 @@ package engine
 
 import (
 	"context"
+	"errors"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -17,18 +19,38 @@ type listedContainer struct {
 // ListContainers returns all containers in one query, sorted by name. They have only ID, Name, Service, Project, Mounts,
 // State.Status, State.Running, Config.Image, Config.Labels, HostConfig.NetworkMode, HostConfig.Links, and Endpoints
 // without aliases, links and driver options.
-func (c Client) ListContainers(ctx context.Context) (list []Container, err error) {
+func (c Client) ListContainers(ctx context.Context) ([]Container, error) {
+	l, err := c.List(ctx, nil)
+	return l.Containers, err
+}
+
+// Listing is the result of a query for containers.
+type Listing struct {
+	Containers []Container
+	newest     string // the ID of the container that was created last
+}
+
+// List is like [Client.ListContainers], for the containers that pass a filter. Their HostConfig.Links lack the targets
+// that do not pass it.
+//
+// A filter saves most of the time, because the engine looks up the image of each container that it lists.
+//
+// Upstream: Docker 29.6.0: daemon/list.go, refreshImage.
+func (c Client) List(ctx context.Context, filter Filter) (l Listing, err error) {
 	e := c.openSlow(newestAPI)
 	defer e.client.CloseIdleConnections()
-	items, err := getList[listedContainer](ctx, e, Containers.list+"?all=1")
+	items, err := getList[listedContainer](ctx, e, Containers.list+filter.query(true))
 	if err != nil {
-		return nil, adviseStart(err)
+		return l, adviseStart(err)
+	}
+	if len(items) > 0 {
+		l.newest = items[0].ID
 	}
 	links := legacyLinks(items)
 	for _, item := range items {
 		name := ownName(item.Names)
 		running := slices.Contains([]string{"running", "paused", "restarting"}, item.State)
-		list = append(list, Container{
+		l.Containers = append(l.Containers, Container{
 			ID:         item.ID,
 			Name:       name,
 			State:      ContainerState{Status: item.State, Running: running},
@@ -40,8 +62,36 @@ func (c Client) ListContainers(ctx context.Context) (list []Container, err error
 			Project:    ComposeProjectOf(item.Labels),
 		})
 	}
-	slices.SortFunc(list, func(a, b Container) int { return strings.Compare(a.Name, b.Name) })
-	return list, nil
+	slices.SortFunc(l.Containers, compareNames)
+	return l, nil
+}
+
+func compareNames(a, b Container) int { return strings.Compare(a.Name, b.Name) }
+
+// ListAgain returns the containers of an earlier listing of all, and those that were created since. Only these and the
+// ones that pass one of the filters are up to date. The others may have changed, or have been removed.
+func (c Client) ListAgain(ctx context.Context, earlier Listing, filters ...Filter) ([]Container, error) {
+	if earlier.newest == "" {
+		return c.ListContainers(ctx)
+	}
+	byID := map[string]Container{}
+	for _, container := range earlier.Containers {
+		byID[container.ID] = container
+	}
+	created := Filter{"since": {earlier.newest}}
+	for _, filter := range append([]Filter{created}, filters...) {
+		l, err := c.List(ctx, filter)
+		if errors.Is(err, ErrSlow) {
+			return nil, err
+		}
+		if err != nil { // The engine refuses the filter "since" once its container is removed.
+			return c.ListContainers(ctx)
+		}
+		for _, container := range l.Containers {
+			byID[container.ID] = container
+		}
+	}
+	return slices.SortedFunc(maps.Values(byID), compareNames), nil
 }
 
 // legacyLinks returns the values of --link on the default bridge, by the name of the container that has them. The list
@@ -76,15 +126,15 @@ func (c Client) InspectListed(ctx context.Context, listed []Container, wanted fu
 		return nil, err
 	}
 	list = append(list, rest...)
-	slices.SortFunc(list, func(a, b Container) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, compareNames)
 	return list, nil
 }
 
-// ListAndInspect is [Client.ListContainers] followed by [Client.InspectListed].
-func (c Client) ListAndInspect(ctx context.Context, wanted func(Container) bool) ([]Container, error) {
-	listed, err := c.ListContainers(ctx)
+// ListAndInspect is [Client.List] followed by [Client.InspectListed].
+func (c Client) ListAndInspect(ctx context.Context, filter Filter, wanted func(Container) bool) ([]Container, error) {
+	l, err := c.List(ctx, filter)
 	if err != nil {
 		return nil, err
 	}
-	return c.InspectListed(ctx, listed, wanted)
+	return c.InspectListed(ctx, l.Containers, wanted)
 }

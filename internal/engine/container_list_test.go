@@ -20,12 +20,27 @@ func TestOnlyWantedContainersAreInspected(t *testing.T) {
 	mux.HandleFunc("/containers/2/json", func(http.ResponseWriter, *http.Request) { t.Error("app was inspected") })
 	client := NewClient(enginetest.Serve(t, mux))
 
-	list, err := client.ListAndInspect(t.Context(), func(c Container) bool { return c.Name != "app" })
+	list, err := client.ListAndInspect(t.Context(), nil, func(c Container) bool { return c.Name != "app" })
 	got := ""
 	for _, c := range list {
 		got += fmt.Sprintln(c.Name, c.State.Running, c.State.Pid, c.HostConfig.Links)
 	}
 	if want := "app true 0 [/db:/app/store]\ndb true 7 []\n"; got != want || err != nil {
 		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+func TestOnlySwarmsNetworksAreInspected(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/networks", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprint(w, `[{"Id":"1","Name":"listed","Scope":"local"}, {"Id":"2","Scope":"swarm"}, {"Id":"3","Name":"gone","Scope":"swarm"}]`)
+	})
+	mux.HandleFunc("/networks/1", func(http.ResponseWriter, *http.Request) { t.Error("the local network was inspected") })
+	mux.HandleFunc("/networks/2", func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, `{"Name":"inspected"}`) })
+
+	var list []struct{ Name string }
+	err := NewClient(enginetest.Serve(t, mux)).ListNetworks(t.Context(), &list)
+	if got, want := fmt.Sprint(list), "[{listed} {inspected}]"; got != want || err != nil {
+		t.Errorf("got %s, %v; want %s", got, err, want)
 	}
 }

@@ -119,11 +119,35 @@ func newTransport(socket string) *versionedTransport {
 
 // Query reads the networks and containers of the engine.
 func (c Client) Query(ctx context.Context) (*Engine, error) {
-	return fetchSnapshot(ctx, c.Socket, maxItemSize)
+	e, err := c.QueryNetworks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := e.ReadContainers(ctx, nil); err != nil {
+		return nil, err
+	}
+	return e, nil
 }
 
-func fetchSnapshot(ctx context.Context, socket string, most int64) (*Engine, error) {
-	e := openForCommand(socket, most)
+// QueryNetworks is like Query, but leaves out the containers, which take most of the time.
+func (c Client) QueryNetworks(ctx context.Context) (*Engine, error) {
+	e, err := c.QueryVersion(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer e.client.CloseIdleConnections()
+	if e.Networks, err = getList[Network](ctx, e, "/networks"); err != nil {
+		return nil, err
+	}
+	for i := range e.Networks {
+		e.Networks[i].useShellSafeName()
+	}
+	return e, nil
+}
+
+// QueryVersion is like Query, but leaves out both networks and containers.
+func (c Client) QueryVersion(ctx context.Context) (*Engine, error) {
+	e := openForCommand(c.Socket, maxItemSize)
 	defer e.client.CloseIdleConnections()
 	var v struct{ Version, BuildTime string }
 	err := e.get(ctx, "/version", &v)
@@ -132,18 +156,18 @@ func fetchSnapshot(ctx context.Context, socket string, most int64) (*Engine, err
 	}
 	e.Version = v.Version
 	e.BuildTime = v.BuildTime
-	if e.Networks, err = getList[Network](ctx, e, "/networks"); err != nil {
-		return nil, err
-	}
-	for i := range e.Networks {
-		e.Networks[i].useShellSafeName()
-	}
+	return e, nil
+}
+
+// ReadContainers adds the containers that pass a filter to a snapshot of [Client.QueryNetworks].
+func (e *Engine) ReadContainers(ctx context.Context, filter Filter) error {
+	defer e.client.CloseIdleConnections()
 	list, err := getList[struct {
 		containerSummary
 		Labels map[string]string
-	}](ctx, e, "/containers/json?all=1")
+	}](ctx, e, Containers.list+filter.query(true))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, item := range list {
 		c := Container{
@@ -159,7 +183,7 @@ func fetchSnapshot(ctx context.Context, socket string, most int64) (*Engine, err
 		e.useShellSafeNames(c.Endpoints)
 		e.Containers = append(e.Containers, c)
 	}
-	return e, nil
+	return nil
 }
 
 // MarshalJSON returns the snapshot for a support bundle, which must not have a container's environment or labels.

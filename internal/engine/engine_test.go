@@ -97,9 +97,10 @@ func TestSizeLimitAppliesToEachContainer(t *testing.T) {
 		return `{"Id":"` + id + `","Labels":{"x":"` + strings.Repeat("x", size) + `"}}`
 	}
 	for last, want := range map[int]string{900_000: "", 3 << 20: "/containers/json?all=1: one item has more than 1 MB; look for large labels"} {
-		e, err := fetchSnapshot(t.Context(), serve(t, map[string]string{
-			"/version": `{}`, "/networks": `[]`, "/containers/json": "[" + item("c1", 900_000) + "," + item("c2", 900_000) + "," + item("c3", last) + "]",
+		e := openForCommand(serve(t, map[string]string{
+			"/containers/json": "[" + item("c1", 900_000) + "," + item("c2", 900_000) + "," + item("c3", last) + "]",
 		}), 1<<20)
+		err := e.ReadContainers(t.Context(), nil)
 		if want == "" && (err != nil || len(e.Containers) != 3 || e.Containers[2].ID != "c3") {
 			t.Errorf("%+v, %v", e, err)
 		}

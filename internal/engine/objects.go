@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -23,15 +24,38 @@ var (
 	Networks   = Kind{list: "/networks", inspect: "/networks/%s"}
 )
 
-// IDs returns the IDs of all objects of a kind that pass the filters, which are those of docker ps --filter.
-func (c Client) IDs(ctx context.Context, kind Kind, filters map[string][]string) (ids []string, err error) {
+// Filter has the values of docker ps --filter, by key. All objects pass an empty one.
+type Filter map[string][]string
+
+// NotUp is the filter for the containers that are stopped, or about to be restarted or removed.
+var NotUp = Filter{"status": {"created", "restarting", "removing", "exited", "dead"}}
+
+// Named returns the filter for the containers that have one of the names.
+func Named(names []string) Filter {
+	filter := Filter{}
+	for _, name := range names {
+		filter["name"] = append(filter["name"], "^/"+regexp.QuoteMeta(name)+"$")
+	}
+	return filter
+}
+
+// query returns the query of a URL that lists what passes the filter. all adds the stopped containers.
+func (f Filter) query(all bool) string {
+	stopped := "all=0"
+	if all {
+		stopped = "all=1"
+	}
+	if len(f) == 0 {
+		return "?" + stopped
+	}
+	return filterQuery(f) + "&" + stopped
+}
+
+// IDs returns the IDs of all objects of a kind that pass a filter.
+func (c Client) IDs(ctx context.Context, kind Kind, filter Filter) (ids []string, err error) {
 	e := c.openSlow(newestAPI)
 	defer e.client.CloseIdleConnections()
-	query := "?all=1"
-	if len(filters) > 0 {
-		query = filterQuery(filters) + "&all=1"
-	}
-	list, err := getList[struct{ ID string }](ctx, e, kind.list+query)
+	list, err := getList[struct{ ID string }](ctx, e, kind.list+filter.query(true))
 	for _, object := range list {
 		ids = append(ids, object.ID)
 	}
@@ -55,30 +79,57 @@ func (c Client) Inspect(ctx context.Context, kind Kind, names []string, into any
 			found = append(found, object)
 		}
 	}
-	list, err := json.Marshal(found)
-	if err != nil {
-		return nil, err
-	}
-	if err := json.Unmarshal(list, into); err != nil {
-		return nil, fmt.Errorf("read the engine's response: %w", err)
-	}
-	return missing, nil
+	return missing, decodeAll(found, into)
 }
 
-// InspectAll is like Inspect, for all objects of a kind. It leaves out those that are removed meanwhile.
-func (c Client) InspectAll(ctx context.Context, kind Kind, into any) error {
-	ids, err := c.IDs(ctx, kind, nil)
+func decodeAll(objects []json.RawMessage, into any) error {
+	list, err := json.Marshal(objects)
 	if err != nil {
 		return err
 	}
-	_, err = c.Inspect(ctx, kind, ids, into)
-	return err
+	if err := json.Unmarshal(list, into); err != nil {
+		return fmt.Errorf("read the engine's response: %w", err)
+	}
+	return nil
+}
+
+// ListNetworks is like Inspect, for all networks and without their containers. It inspects only those of a swarm, since
+// a manager lists the swarm's definition of them instead of this node's network.
+//
+// Upstream: Docker 29.6.0: daemon/server/router/network/network_routes.go, getNetworksList, getNetwork.
+func (c Client) ListNetworks(ctx context.Context, into any) error {
+	e := c.openSlow(lastAPIWithFixedMAC)
+	defer e.client.CloseIdleConnections()
+	listed, err := getList[json.RawMessage](ctx, e, Networks.list)
+	if err != nil {
+		return adviseStart(err)
+	}
+	var found []json.RawMessage
+	for _, object := range listed {
+		var n struct{ ID, Scope string }
+		err := json.Unmarshal(object, &n)
+		if n.Scope == "swarm" {
+			object, err = e.inspect(ctx, Networks, n.ID)
+		}
+		if errors.Is(err, ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		found = append(found, object)
+	}
+	return decodeAll(found, into)
 }
 
 // Containers inspects all containers, and returns them sorted by name.
 func (c Client) Containers(ctx context.Context) (list []Container, err error) {
-	err = c.InspectAll(ctx, Containers, &list)
-	slices.SortFunc(list, func(a, b Container) int { return strings.Compare(a.Name, b.Name) })
+	ids, err := c.IDs(ctx, Containers, nil)
+	if err != nil {
+		return nil, err
+	}
+	_, err = c.Inspect(ctx, Containers, ids, &list)
+	slices.SortFunc(list, compareNames)
 	return list, err
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/optionspec"
 	"github.com/weftnet/weft/internal/plugin"
@@ -40,7 +39,7 @@ type Networks = map[string]Network
 // ListNetworks returns the networks of the engine.
 func ListNetworks(ctx context.Context, client docker.Client) (Networks, error) {
 	var list []Network
-	err := client.InspectAll(ctx, engine.Networks, &list)
+	err := client.ListNetworks(ctx, &list)
 	byName := Networks{}
 	for _, n := range list {
 		byName[n.Name] = n

@@ -182,7 +182,7 @@ func (sc Scope) await(ctx context.Context, probes []Probe) (healthPending bool, 
 			return false, fmt.Errorf("the check was %w", steps.Interrupted(ctx))
 		case <-time.After(ProbeInterval):
 		}
-		all, err := sc.Docker.ListAndInspect(context.WithoutCancel(ctx), sc.isMember)
+		all, err := sc.Docker.ListAndInspect(context.WithoutCancel(ctx), nil, sc.isMember)
 		if err != nil {
 			return false, err
 		}

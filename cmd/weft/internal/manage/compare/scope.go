@@ -24,6 +24,7 @@ type Scope struct {
 	// Identify returns a key that a container keeps when it is recreated, and the name of its service. If it is nil,
 	// both are the container's name.
 	Identify func(engine.Container) (replica, service string)
+	Filter   engine.Filter // lets at least the services' containers pass
 	Undo     bool          // whether the networks move back to Docker's drivers, which no difference prevents
 	Wait     time.Duration // how long names and ports may take to work again
 	// Dependents starts the other containers that have failed because of the move, while Verify waits. It may be nil.

@@ -27,7 +27,7 @@ func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	containers, err := sc.Docker.ListAndInspect(ctx, sc.isMember)
+	containers, err := sc.Docker.ListAndInspect(ctx, sc.Filter, sc.isMember)
 	if err != nil {
 		return r, err
 	}

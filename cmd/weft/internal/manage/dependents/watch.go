@@ -31,11 +31,8 @@ type Watch struct {
 }
 
 // Record returns the containers that run beside the moved ones, added to those that a killed run has recorded.
-func Record(ctx context.Context, client docker.Client, moved []engine.Container, earlier []Other) ([]Other, error) {
-	listed, err := client.ListContainers(ctx)
-	if err != nil {
-		return nil, err
-	}
+// listed has all containers of the host.
+func Record(ctx context.Context, client docker.Client, listed, moved []engine.Container, earlier []Other) ([]Other, error) {
 	listed = outside(listed, moved)
 	sharers, err := findSharers(ctx, client, listed, moved)
 	if err != nil {
@@ -64,13 +61,26 @@ func (w Watch) DescribeDown(ctx context.Context) string {
 	if len(w.Others) == 0 {
 		return ""
 	}
+	listed, err := w.Docker.ListContainers(ctx)
+	if err != nil {
+		return describeUnknown(err)
+	}
+	return w.DescribeDownIn(ctx, listed)
+}
+
+func describeUnknown(err error) string {
+	return fmt.Sprintf("it is unknown whether the other containers run (%v); check them in docker ps", err)
+}
+
+// DescribeDownIn is [Watch.DescribeDown] for a caller that has just listed all containers of the host.
+func (w Watch) DescribeDownIn(ctx context.Context, listed []engine.Container) string {
 	isDown := func(c engine.Container) bool {
 		_, ran := w.find(c)
 		return ran && !isUp(c)
 	}
-	all, err := w.Docker.ListAndInspect(ctx, isDown)
+	all, err := w.Docker.InspectListed(ctx, listed, isDown)
 	if err != nil {
-		return fmt.Sprintf("it is unknown whether the other containers run (%v); check them in docker ps", err)
+		return describeUnknown(err)
 	}
 	var down, startable []string
 	for _, o := range w.Others {

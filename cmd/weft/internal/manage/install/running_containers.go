@@ -36,7 +36,7 @@ func runningContainers(ctx context.Context, client engine.Client, plugin *engine
 		return nil, err
 	}
 	var networks []engine.Network
-	if err := client.InspectAll(ctx, engine.Networks, &networks); err != nil {
+	if err := client.ListNetworks(ctx, &networks); err != nil {
 		return nil, err
 	}
 	isOwn := map[string]bool{}

@@ -36,6 +36,11 @@ func (c config) owns(k engine.Container) bool {
 	return defined && composeLabel(k, "project") == c.Name && composeLabel(k, "oneoff") != "True"
 }
 
+// filter returns the filter for the containers that have the project's label.
+func (c config) filter() engine.Filter {
+	return engine.Filter{"label": {"com.docker.compose.project=" + c.Name}}
+}
+
 func (p *Plan) byReplica(all []engine.Container) map[string]engine.Container {
 	containers := map[string]engine.Container{}
 	for _, c := range all {

@@ -10,13 +10,17 @@ import (
 )
 
 // recordOthers notes the containers that run beside the project. Those of a killed run count too.
-func (p *Plan) recordOthers(ctx context.Context) (err error) {
+func (p *Plan) recordOthers(ctx context.Context) error {
 	var earlier []dependents.Other
 	if p.resumed != nil {
 		earlier = p.resumed.Others
 	}
 	p.watch = dependents.Watch{Docker: p.options.Docker, Moved: p.running()}
-	p.watch.Others, err = dependents.Record(ctx, p.options.Docker, p.containers, earlier)
+	listed, err := p.options.Docker.ListContainers(ctx)
+	if err != nil {
+		return err
+	}
+	p.watch.Others, err = dependents.Record(ctx, p.options.Docker, listed, p.containers, earlier)
 	return err
 }
 

@@ -151,7 +151,7 @@ func (p *Plan) hasDeclaredSubnet(n docker.Network) bool {
 // reconnect replaces the endpoints of stopped containers that lack their addresses, or whose network was replaced.
 func (p *Plan) reconnect(ctx context.Context, networks, replaced []string) error {
 	client := p.options.Docker
-	all, err := client.Containers(ctx)
+	all, err := client.ListAndInspect(ctx, p.config.filter(), p.config.owns)
 	if err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ func (p *Plan) checkKeptAddresses(ctx context.Context) error {
 	if p.options.Undo || !slices.ContainsFunc(p.moving, func(name string) bool { return len(before[name].Kept) > 0 }) {
 		return nil
 	}
-	all, err := p.options.Docker.Containers(ctx)
+	all, err := p.options.Docker.ListAndInspect(ctx, p.config.filter(), p.config.owns)
 	if err != nil {
 		return err
 	}

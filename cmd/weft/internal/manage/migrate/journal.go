@@ -158,7 +158,7 @@ func (p *Plan) writeJournal(probes []compare.Probe) error {
 
 // isDown reports whether a container that ran before the change is not known to run now.
 func (p *Plan) isDown(ctx context.Context) bool {
-	all, err := p.options.Docker.ListAndInspect(ctx, p.config.owns)
+	all, err := p.options.Docker.ListAndInspect(ctx, p.config.filter(), p.config.owns)
 	now := p.byReplica(all)
 	stopped := func(c engine.Container) bool { return !now[replicaOf(c)].State.Running }
 	return err != nil || slices.ContainsFunc(p.running(), stopped)

@@ -15,7 +15,7 @@ import (
 // scope describes the project for the comparison before and after the move.
 func (c config) scope(o Options, rules hostrules.Rules) compare.Scope {
 	scope := compare.Scope{
-		Identify: c.identify, Undo: o.Undo, Wait: o.Wait,
+		Identify: c.identify, Filter: c.filter(), Undo: o.Undo, Wait: o.Wait,
 		Docker: o.Docker, Superuser: o.Superuser, Rules: rules, Engine: o.Engine, EngineErr: o.EngineErr, Endpoints: o.Endpoints,
 	}
 	for _, key := range sortedKeys(c.Networks) {

@@ -192,7 +192,7 @@ func (p *Plan) stopIdleReplicas() (list []steps.Step) {
 func (p *Plan) stopSuccessor(c engine.Container) steps.Step {
 	stop := func(c engine.Container) steps.Step { return p.options.Docker.Step("stop", c.Name) }
 	do := func(ctx context.Context) error {
-		all, err := p.options.Docker.ListAndInspect(context.WithoutCancel(ctx), p.config.owns)
+		all, err := p.options.Docker.ListAndInspect(context.WithoutCancel(ctx), p.config.filter(), p.config.owns)
 		if err != nil {
 			return err
 		}

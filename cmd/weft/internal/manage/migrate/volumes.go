@@ -10,7 +10,7 @@ import (
 
 // checkVolumes makes sure that no container starts with an empty volume in place of its data.
 func (p *Plan) checkVolumes(ctx context.Context) error {
-	all, err := p.options.Docker.ListAndInspect(context.WithoutCancel(ctx), p.config.owns)
+	all, err := p.options.Docker.ListAndInspect(context.WithoutCancel(ctx), p.config.filter(), p.config.owns)
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func (p *Plan) awaitMembers(ctx context.Context, runner steps.Runner, n network)
 		if round == quietRounds {
 			_, _ = fmt.Fprintf(runner.Out, "Waiting up to %v for the containers to run, be healthy, and answer as before.\n", p.options.Wait)
 		}
-		if err := p.followMembers(ctx); err != nil {
+		if err := p.follow(ctx, engine.NotUp); err != nil {
 			return false, err
 		}
 		expired := time.Now().After(deadline)

@@ -46,7 +46,7 @@ func (p *Plan) describeDown(ctx context.Context) string {
 		clauses = append(clauses, fmt.Sprintf("%s had the network of a container that has stopped since; once that runs, type: %s",
 			strings.Join(names, ", "), steps.Line("docker restart", names...)))
 	}
-	if others := p.others().DescribeDown(ctx); others != "" {
+	if others := p.others().DescribeDownIn(ctx, all); others != "" {
 		clauses = append(clauses, others)
 	}
 	return strings.Join(clauses, "; ")

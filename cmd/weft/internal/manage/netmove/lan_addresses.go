@@ -116,7 +116,7 @@ func (p *Plan) changedLANAddresses(ctx context.Context) (lines []string) {
 	if !onLAN(p.move.From.compared()) && !p.Updates() && !p.keepsAddresses() {
 		return nil
 	}
-	all, err := p.listContainers(ctx)
+	all, err := p.listAgain(ctx)
 	if err != nil {
 		return []string{fmt.Sprintf("Warning: the addresses were not compared: %v", err)}
 	}

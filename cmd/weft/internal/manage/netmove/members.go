@@ -23,10 +23,27 @@ type member struct {
 
 // listContainers returns all containers of the host, with the details of the members.
 func (p *Plan) listContainers(ctx context.Context) ([]engine.Container, error) {
-	listed, err := p.options.Docker.ListContainers(ctx)
+	listing, err := p.options.Docker.List(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
+	p.listing = listing
+	return p.inspectMembers(ctx, listing.Containers)
+}
+
+// listAgain is like listContainers, but costs nothing for unrelated containers. Besides the members, only the new
+// containers and those that pass a filter are up to date.
+func (p *Plan) listAgain(ctx context.Context, filters ...engine.Filter) ([]engine.Container, error) {
+	attached := engine.Filter{"network": {p.name()}}
+	listed, err := p.options.Docker.ListAgain(ctx, p.listing, append(filters, attached)...)
+	if err != nil {
+		return nil, err
+	}
+	return p.inspectMembers(ctx, listed)
+}
+
+// inspectMembers adds the details of the members to a list.
+func (p *Plan) inspectMembers(ctx context.Context, listed []engine.Container) ([]engine.Container, error) {
 	isMember := map[string]bool{}
 	for _, c := range p.move.selectMembers(listed) {
 		isMember[c.ID] = true
@@ -65,15 +82,19 @@ func (p *Plan) readMembers(ctx context.Context) error {
 		return err
 	}
 	p.setMembers(p.containers)
+	p.options.Filter = engine.Named(namesOf(p.move.Members))
 	p.options.Networks = []string{p.name()}
 	p.options.Rules = hostrules.Read(ctx, p.options.Superuser)
 	return p.checkFixedMACs(ctx)
 }
 
 // followMembers reads the containers again during the run. Other programs may remove, create or start them at any time.
-func (p *Plan) followMembers(ctx context.Context) error {
+func (p *Plan) followMembers(ctx context.Context) error { return p.follow(ctx) }
+
+// follow is followMembers that also reads the other containers which pass a filter.
+func (p *Plan) follow(ctx context.Context, filters ...engine.Filter) error {
 	ctx = context.WithoutCancel(ctx)
-	all, err := p.listContainers(ctx)
+	all, err := p.listAgain(ctx, filters...)
 	if err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
-	"github.com/weftnet/weft/internal/engine"
 )
 
 // Run moves the network, and goes back if that fails. It returns the lines of its report, also with an error. The error,
@@ -111,7 +110,7 @@ func (p *Plan) checkClosed(ctx context.Context) error {
 // Upstream: Docker 20.10.24: daemon/network.go, createNetwork.
 func (p *Plan) presentID(ctx context.Context) (string, error) {
 	var list []network
-	if err := p.options.Docker.InspectAll(ctx, engine.Networks, &list); err != nil {
+	if err := p.options.Docker.ListNetworks(ctx, &list); err != nil {
 		return "", err
 	}
 	list = slices.DeleteFunc(list, func(n network) bool { return n.Name != p.name() })
