@@ -63,8 +63,8 @@ func (p program) fetchRecoveredStatus(ctx context.Context, socket string) (hosts
 	}
 }
 
-// fetchNamedStatus finds the plugin, requests its status, and adds the network and container names from Docker. words
-// are the names or IDs of the networks that the command will look up.
+// fetchNamedStatus finds the plugin, requests its status, and adds the names of its networks from Docker. words are
+// the names or IDs of the networks that the command will look up.
 func (p program) fetchNamedStatus(ctx context.Context, find func() (string, error), words ...string) (socket string, h hoststatus.Host, err error) {
 	if socket, err = find(); err != nil {
 		return socket, h, err
@@ -76,7 +76,14 @@ func (p program) fetchNamedStatus(ctx context.Context, find func() (string, erro
 	for _, n := range h.Networks {
 		ids = append(ids, n.ID)
 	}
-	networks, containers, err := p.engineNames(ctx, needsNames(words, ids))
-	h.SetNames(networks, containers)
+	networks, err := p.networkNames(ctx, needsNames(words, ids))
+	h.SetNames(networks, nil)
 	return socket, h, err
+}
+
+// addContainerNames adds the names of containers to a status, if Docker reports them in time.
+func (p program) addContainerNames(ctx context.Context, h *hoststatus.Host) error {
+	containers, err := p.containerNamesOn(ctx, false, "")
+	h.SetContainerNames(containers)
+	return err
 }

@@ -22,7 +22,7 @@ func (p program) clusterPS(find func() (string, error)) *cobra.Command {
 row for each address. Other hosts send names only on networks with dns=true.`,
 	}
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		networks, err := p.policies(c.Context(), find, daemon.PolicyRequest{})
+		networks, err := p.policies(c.Context(), find)
 		if err != nil {
 			return err
 		}

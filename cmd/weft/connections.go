@@ -56,27 +56,23 @@ older than the recording.`,
 	c.Flags().BoolVar(&v.json, "json", false, "print JSON; with --follow, one line for each connection")
 	follow := c.Flags().BoolP("follow", "f", false, "go on printing connections as they come")
 	find := p.socketFlags(c, c.Flags())
-	c.RunE = func(c *cobra.Command, words []string) error {
+	c.RunE = func(c *cobra.Command, words []string) (err error) {
 		ctx, record := c.Context(), c.Flags().Changed("record")
 		if record && len(words) == 0 {
 			return usageErrorf("--record needs a network, as in `weft connections NETWORK --record 1h`")
 		}
-		list, err := p.recordedConnections(ctx, find, daemon.ConnectionsRequest{}, words...)
+		if len(words) > 0 {
+			if v.networkID, err = p.recordingNetworkID(ctx, find, words[0]); err != nil {
+				return err
+			}
+		}
+		var req daemon.ConnectionsRequest
+		if record {
+			req = daemon.ConnectionsRequest{Network: v.networkID, RecordFor: time.Duration(recordFor.durationValue)}
+		}
+		list, err := p.recordedConnections(ctx, find, req)
 		if err != nil {
 			return err
-		}
-		if len(words) > 0 {
-			n, err := onlyNetwork(list, p.networkWord(ctx, words[0]), connections.Network.Is)
-			if err != nil {
-				return err
-			}
-			v.networkID = n.ID
-		}
-		if record {
-			req := daemon.ConnectionsRequest{Network: v.networkID, RecordFor: time.Duration(recordFor.durationValue)}
-			if list, err = p.recordedConnections(ctx, find, req); err != nil {
-				return err
-			}
 		}
 		if *follow {
 			return p.followConnections(ctx, find, v, v.filter(list))
@@ -203,18 +199,35 @@ func (p program) printChanges(v connectionsView, n connections.Network, before [
 	return err
 }
 
-// recordedConnections requests the connections of all networks from the plugin, and adds the network and container
-// names from Docker. words are what the command will look up.
-func (p program) recordedConnections(ctx context.Context, find func() (string, error), req daemon.ConnectionsRequest, words ...string) ([]connections.Network, error) {
+// recordingNetworkID returns the ID of the only network that has word as its name or ID prefix.
+func (p program) recordingNetworkID(ctx context.Context, find func() (string, error), word string) (string, error) {
 	var list []connections.Network
-	if err := p.post(ctx, find, admin.PathConnections, req, &list); err != nil {
-		return nil, err
+	if err := p.post(ctx, find, admin.PathConnections, daemon.ConnectionsRequest{}, &list); err != nil {
+		return "", err
 	}
 	var ids []string
 	for _, n := range list {
 		ids = append(ids, n.ID)
 	}
-	networks, containers, err := p.engineNames(ctx, needsNames(words, ids))
+	networks, err := p.networkNames(ctx, needsNames([]string{word}, ids))
+	if err != nil {
+		return "", err
+	}
+	for i := range list {
+		list[i].SetNames(networks, nil)
+	}
+	n, err := onlyNetwork(list, p.networkWord(ctx, word), connections.Network.Is)
+	return n.ID, err
+}
+
+// recordedConnections requests the connections of all networks from the plugin, and adds the network and container
+// names from Docker.
+func (p program) recordedConnections(ctx context.Context, find func() (string, error), req daemon.ConnectionsRequest) ([]connections.Network, error) {
+	var list []connections.Network
+	if err := p.post(ctx, find, admin.PathConnections, req, &list); err != nil {
+		return nil, err
+	}
+	networks, containers, err := p.engineNames(ctx, false)
 	if err != nil {
 		return nil, err
 	}

@@ -14,9 +14,13 @@ func (p program) withNames(ctx context.Context, text string) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, engineNameTimeout))
 	defer cancel()
-	e, err := p.queryEngine(ctx)
+	e, err := p.queryNetworks(ctx)
 	if err != nil {
 		return text
+	}
+	named := e.DisplayNames().Replace(text)
+	if !displayname.Needed(named) || e.ReadContainers(ctx, nil) != nil {
+		return named
 	}
 	return e.DisplayNames().Replace(text)
 }

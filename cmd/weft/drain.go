@@ -43,9 +43,18 @@ containers keep running, and still get what arrives. A container's drain ends wi
 		case *undo && c.Flags().Changed("wait"):
 			return usageErrorf("--wait: has no effect with --undo; remove it")
 		}
-		socket, h, err := p.fetchNamedStatus(ctx, find)
+		socket, err := find()
 		if err != nil {
 			return err
+		}
+		h, err := p.fetchRecoveredStatus(ctx, socket)
+		if err != nil {
+			return err
+		}
+		if *all {
+			if err := p.addContainerNames(ctx, &h); err != nil {
+				return err
+			}
 		}
 		list, err := p.routedEndpoints(ctx, h.Endpoints, words)
 		if err != nil {
@@ -93,6 +102,7 @@ func (p program) routedEndpoints(ctx context.Context, all []status.Endpoint, nam
 		before := len(list)
 		for _, ep := range c.Endpoints {
 			if i := slices.IndexFunc(all, func(x status.Endpoint) bool { return x.ID == ep.ID }); i >= 0 {
+				all[i].Container = c.Name
 				list = append(list, all[i])
 			}
 		}

@@ -9,8 +9,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -18,38 +20,77 @@ import (
 const engineNameTimeout = 5 * time.Second
 
 // engineNames queries Docker for the names of networks and containers. The maps are keyed by network ID and by endpoint
-// ID, and are empty if Docker does not run. needed means that the command looks something up by name: it then waits
-// longer for a slow Docker, and fails if that is in vain.
+// ID. For needed and the error, see askForNames.
 func (p program) engineNames(ctx context.Context, needed bool) (networks, containers map[string]string, err error) {
+	inventory, err := p.engineInventory(ctx, needed)
+	return inventory.Networks, containerNamesByEndpoint(inventory.Containers), err
+}
+
+// engineInventory is like engineNames, with all that Docker lists.
+func (p program) engineInventory(ctx context.Context, needed bool) (inventory listing.Inventory, err error) {
+	err = p.askForNames(ctx, needed, func(ctx context.Context, client docker.Client) (err error) {
+		inventory, err = client.Inventory(ctx, true)
+		return err
+	})
+	return inventory, err
+}
+
+// networkNames is like engineNames, but does not list the containers, which takes most of the time.
+func (p program) networkNames(ctx context.Context, needed bool) (names map[string]string, err error) {
+	err = p.askForNames(ctx, needed, func(ctx context.Context, client docker.Client) (err error) {
+		names, err = client.NetworkNames(ctx)
+		return err
+	})
+	return names, err
+}
+
+// containerNamesOn is like engineNames, for only the containers on the network with an ID, or with "" on any.
+func (p program) containerNamesOn(ctx context.Context, needed bool, network string) (map[string]string, error) {
+	var filter engine.Filter
+	if network != "" {
+		filter = engine.Filter{"network": {network}}
+	}
+	var containers []listing.Summary
+	err := p.askForNames(ctx, needed, func(ctx context.Context, client docker.Client) (err error) {
+		containers, err = client.Summaries(ctx, true, filter)
+		return err
+	})
+	return containerNamesByEndpoint(containers), err
+}
+
+// askForNames runs a query, and ignores its failure, since commands also work while Docker does not run. needed means
+// that the command looks something up by name: it then waits longer for a slow Docker, and fails if that is in vain.
+func (p program) askForNames(ctx context.Context, needed bool, query func(context.Context, docker.Client) error) error {
 	limit := engineNameTimeout
 	if needed {
 		limit = engine.CommandTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, limit))
 	defer cancel()
-	e, err := p.queryEngine(ctx)
+	client, err := p.dockerClient()
+	if err == nil {
+		err = query(ctx, client)
+	}
 	if errors.Is(ctx.Err(), context.Canceled) {
-		return nil, nil, steps.Interrupted(ctx)
+		return steps.Interrupted(ctx)
 	}
 	if errors.Is(err, engine.ErrSlow) {
 		if needed {
-			return nil, nil, err
+			return err
 		}
 		_, _ = fmt.Fprintln(p.err, "note: Docker is slow or hangs, so IDs take the place of names")
 	}
-	if e == nil {
-		return nil, nil, nil
-	}
-	networks, containers = map[string]string{}, map[string]string{}
-	for _, n := range e.Networks {
-		networks[n.ID] = n.Name
-	}
-	for _, c := range e.Containers {
-		for _, ep := range c.Endpoints {
-			containers[ep.ID] = c.Name
+	return nil
+}
+
+func containerNamesByEndpoint(containers []listing.Summary) map[string]string {
+	names := map[string]string{}
+	for _, c := range containers {
+		for _, attachment := range c.Networks {
+			names[attachment.Endpoint] = c.Name
 		}
 	}
-	return networks, containers, nil
+	return names
 }
 
 // networkWord returns the word by which commands find a network. That is its ID if its name would need quotes, because
@@ -63,7 +104,7 @@ func (p program) networkWord(ctx context.Context, word string) string {
 
 // engineNetwork returns Docker's network with a name, or the zero value.
 func (p program) engineNetwork(ctx context.Context, name string) (n engine.Network) {
-	e, err := p.queryEngine(ctx)
+	e, err := p.queryNetworks(ctx)
 	if err != nil {
 		return n // The command's own query reports that.
 	}

@@ -85,8 +85,15 @@ func (p program) adoptIdentity(ctx context.Context, find func() (string, error),
 	if err != nil || len(outdated) == 0 {
 		return err
 	}
-	_, status, err := p.fetchNamedStatus(ctx, find)
+	socket, err := find()
 	if err != nil {
+		return err
+	}
+	status, err := p.fetchRecoveredStatus(ctx, socket)
+	if err != nil {
+		return err
+	}
+	if err := p.addContainerNames(ctx, &status); err != nil {
 		return err
 	}
 	_, err = fmt.Fprint(p.out, restartAdvice(status, outdated))

@@ -105,7 +105,7 @@ func (p program) runCreate(ctx context.Context, c create.Command, d networkDrive
 	if c.Host, err = hostinfo.ReadTopology(ctx, p.hostPath("/sys")); err != nil {
 		return err
 	}
-	e, err := client.Query(ctx)
+	e, err := client.QueryNetworks(ctx)
 	if err != nil {
 		return err
 	}

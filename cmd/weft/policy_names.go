@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -39,7 +40,11 @@ func (p program) mistakenNames(ctx context.Context, n matrix.Network, next polic
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, engineNameTimeout))
 	defer cancel()
 	services := map[string]matrix.Service{}
-	if e, err := p.queryEngine(ctx); err == nil {
+	e, err := p.queryNetworks(ctx)
+	if err == nil {
+		err = e.ReadContainers(ctx, engine.Filter{"network": {n.ID}})
+	}
+	if err == nil {
 		for _, c := range e.Containers {
 			for _, endpoint := range c.Endpoints {
 				services[endpoint.ID] = matrix.Service{Project: c.Project.Name, Name: c.Service}

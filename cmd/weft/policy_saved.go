@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -18,8 +19,11 @@ import (
 func (p program) describeNetwork(ctx context.Context, req *daemon.PolicyRequest) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(p.nameTimeout, engineNameTimeout))
 	defer cancel()
-	e, err := p.queryEngine(ctx)
+	e, err := p.queryNetworks(ctx)
 	if err != nil {
+		return
+	}
+	if e.ReadContainers(ctx, engine.Filter{"network": {req.Network, cmp.Or(req.Name, req.Network)}}) != nil {
 		return
 	}
 	ids := map[string]string{} // A container that has never run has only the names of its networks.
@@ -59,12 +63,16 @@ func (p program) forgetPolicy(ctx context.Context, find func() (string, error), 
 	if network == "" {
 		return usageErrorf("NETWORK is empty; give the name of the removed network")
 	}
-	list, err := p.policies(ctx, find, daemon.PolicyRequest{Forget: network})
+	var list []matrix.Network
+	if err := p.post(ctx, find, admin.PathPolicy, daemon.PolicyRequest{Forget: network}, &list); err != nil {
+		return err
+	}
+	names, err := p.networkNames(ctx, false)
 	if err != nil {
 		return err
 	}
 	var note string
-	if slices.ContainsFunc(list, func(n matrix.Network) bool { return n.Name == network && !n.Set.IsZero() }) {
+	if slices.ContainsFunc(list, func(n matrix.Network) bool { return names[n.ID] == network && !n.Set.IsZero() }) {
 		note = "# the existing network keeps its policy of `weft policy set`; to return to that of the Compose file, " +
 			"run `docker compose down`, this command again, and `docker compose up -d`\n"
 	}

@@ -37,11 +37,7 @@ func (p program) setPolicy(ctx context.Context, find func() (string, error), wor
 	if err != nil {
 		return err
 	}
-	list, err := p.policies(ctx, find, daemon.PolicyRequest{}, word)
-	if err != nil {
-		return err
-	}
-	n, err := onlyNetwork(list, p.networkWord(ctx, word), matrix.Network.Is)
+	n, err := p.policyOf(ctx, find, daemon.PolicyRequest{}, word)
 	if err != nil {
 		return err
 	}
@@ -80,11 +76,8 @@ func (p program) applyPolicy(ctx context.Context, find func() (string, error), c
 		req.Name = p.engineNetwork(ctx, n.Name).DockerName()
 	}
 	p.describeNetwork(ctx, &req)
-	list, err := p.policies(ctx, find, req)
+	n, err := p.policyOf(ctx, find, req, n.ID)
 	if err != nil {
-		return err
-	}
-	if n, err = onlyNetwork(list, n.ID, matrix.Network.Is); err != nil {
 		return err
 	}
 	notes := c.notes(n, "is now")

@@ -68,11 +68,7 @@ func coverageNotes(t suggest.Traffic) string {
 
 // recordedTraffic returns a network, and what this host has recorded on it together with the lists in some files.
 func (p program) recordedTraffic(ctx context.Context, find func() (string, error), word string, files []string) (n matrix.Network, t suggest.Traffic, err error) {
-	networks, err := p.policies(ctx, find, daemon.PolicyRequest{}, word)
-	if err != nil {
-		return n, t, err
-	}
-	if n, err = onlyNetwork(networks, p.networkWord(ctx, word), matrix.Network.Is); err != nil {
+	if n, err = p.policyOf(ctx, find, daemon.PolicyRequest{}, word); err != nil {
 		return n, t, err
 	}
 	local, err := p.localList(ctx, find, n)

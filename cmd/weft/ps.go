@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -51,16 +52,16 @@ Before Docker 29, a note on standard error names the containers that can lose th
 		if err != nil {
 			return err
 		}
-		inventory, err := client.Inventory(c.Context(), *all)
+		containers, err := client.Summaries(c.Context(), *all, nil)
 		if errors.Is(err, engine.ErrNotPermitted) && !p.superuser {
 			return errors.New("only root sees the containers; type sudo weft ps")
 		}
 		if err != nil {
 			return err
 		}
-		addSLAACAddresses(c.Context(), client, inventory.Containers, plugins.Networks, plugins.Endpoints)
-		list := ps.Merge(inventory.Containers, plugins.Endpoints)
-		ps.AddErrors(list, inventory.Containers, plugins.Findings())
+		addSLAACAddresses(c.Context(), client, containers, plugins.Networks, plugins.Endpoints)
+		list := ps.Merge(containers, plugins.Endpoints)
+		ps.AddErrors(list, containers, plugins.Findings())
 		if *asJSON {
 			err = p.printDocument(list, false)
 		} else {
@@ -81,11 +82,15 @@ Before Docker 29, a note on standard error names the containers that can lose th
 // notePins names the containers that can lose their LAN addresses. The note is only advice, so errors are left to
 // `weft doctor`.
 func (p program) notePins(ctx context.Context, client docker.Client, networks []status.Network) {
-	if len(networks) == 0 {
+	mayNeedPins := func(n status.Network) bool { return isOnLAN(n) || n.Options["parent"] != "" }
+	if !slices.ContainsFunc(networks, mayNeedPins) {
 		return
 	}
-	e, err := client.Query(ctx)
-	if err != nil {
+	e, err := client.QueryVersion(ctx)
+	if err != nil || e.MajorVersion() >= 29 {
+		return
+	}
+	if e, err = client.Query(ctx); err != nil {
 		return
 	}
 	names, err := doctor.UnpinnedContainers(ctx, e, networks)

@@ -19,7 +19,7 @@ func addSLAACAddresses(ctx context.Context, client docker.Client, containers []l
 	if len(onLAN) == 0 {
 		return
 	}
-	e, err := client.Query(ctx)
+	e, err := client.QueryVersion(ctx)
 	if err != nil {
 		return
 	}
@@ -44,7 +44,7 @@ func addSLAACAddresses(ctx context.Context, client docker.Client, containers []l
 func lanEndpoints(networks []status.Network, endpoints []status.Endpoint) map[string]*status.Endpoint {
 	isLAN := map[string]bool{}
 	for _, n := range networks {
-		isLAN[n.ID] = n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan || n.Options["bridge"] != ""
+		isLAN[n.ID] = isOnLAN(n)
 	}
 	byID := map[string]*status.Endpoint{}
 	for i, e := range endpoints {
@@ -53,6 +53,10 @@ func lanEndpoints(networks []status.Network, endpoints []status.Endpoint) map[st
 		}
 	}
 	return byID
+}
+
+func isOnLAN(n status.Network) bool {
+	return n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan || n.Options["bridge"] != ""
 }
 
 func readSLAACAddresses(ctx context.Context, e *engine.Engine, container string, assigned netip.Addr) ([]netip.Addr, error) {

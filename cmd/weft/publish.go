@@ -107,7 +107,11 @@ published. The container may be stopped or removed. Ports of docker run -p are p
 		if err != nil {
 			return err
 		}
-		socket, h, err := p.fetchNamedStatus(ctx, find)
+		socket, err := find()
+		if err != nil {
+			return err
+		}
+		h, err := p.fetchRecoveredStatus(ctx, socket)
 		if err != nil {
 			return err
 		}
@@ -144,6 +148,15 @@ func (p program) queryEngine(ctx context.Context) (*engine.Engine, error) {
 		return nil, err
 	}
 	return client.Query(ctx)
+}
+
+// queryNetworks is like queryEngine, without the containers.
+func (p program) queryNetworks(ctx context.Context) (*engine.Engine, error) {
+	client, err := p.dockerClient()
+	if err != nil {
+		return nil, err
+	}
+	return client.QueryNetworks(ctx)
 }
 
 // findContainer finds a container by its name, its Compose service, or at least 12 characters of its ID. If there is

@@ -18,6 +18,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
+	"github.com/weftnet/weft/internal/listing"
 	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/terminal"
@@ -91,12 +92,19 @@ func (p program) showStatus(ctx context.Context, sockets []string, v statusView)
 	if text && p.onTerminal() {
 		p.printUnfinishedMoves(ctx)
 	}
-	networks, containers, err := p.engineNames(ctx, slices.ContainsFunc(v.filters, filtersByName))
+	var inventory listing.Inventory
+	var err error
+	someTables := text && len(v.Sections) > 0 && len(v.filters) == 0
+	if someTables {
+		inventory.Networks, err = p.networkNames(ctx, false)
+	} else {
+		inventory, err = p.engineInventory(ctx, slices.ContainsFunc(v.filters, filtersByName))
+	}
 	if err != nil {
 		return err
 	}
-	if overview && len(containers) > 0 {
-		v.Containers = p.quickInventory(ctx).Containers
+	if overview {
+		v.Containers = inventory.Containers
 	}
 	for i, s := range sockets {
 		h, err := p.fetchStatus(ctx, s)
@@ -104,7 +112,12 @@ func (p program) showStatus(ctx context.Context, sockets []string, v statusView)
 			_, _ = fmt.Fprintf(p.out, "%s%s:\n", strings.Repeat("\n", min(i, 1)), terminal.Printable(pluginTitle(s, h.Instance)))
 		}
 		if err == nil {
-			h.SetNames(networks, containers)
+			h.SetNames(inventory.Networks, containerNamesByEndpoint(inventory.Containers))
+			if someTables && inventory.Networks != nil && (h.NamesContainers(v.Form) || statusError(h) != nil) {
+				err = p.addContainerNames(ctx, &h)
+			}
+		}
+		if err == nil {
 			h, err = h.Only(p.withNetworkWords(ctx, v.filters))
 		}
 		if err == nil && text {

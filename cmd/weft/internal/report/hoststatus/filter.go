@@ -19,10 +19,15 @@ func (d *Host) SetNames(networks, containers map[string]string) {
 	for i, n := range d.Networks {
 		d.Networks[i].Name = networks[n.ID]
 	}
+	d.SetContainerNames(containers)
+	d.MatchLostPolicies(networks)
+}
+
+// SetContainerNames sets only the names of containers, which are keyed by endpoint ID.
+func (d *Host) SetContainerNames(containers map[string]string) {
 	for i, e := range d.Endpoints {
 		d.Endpoints[i].Container = containers[e.ID]
 	}
-	d.MatchLostPolicies(networks)
 }
 
 // Only returns a copy with only the endpoints that match all filters, such as network=blue, and their networks and

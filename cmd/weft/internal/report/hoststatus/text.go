@@ -41,9 +41,25 @@ type Form struct {
 
 // Print writes the host as text. Tables fit form.Width; wrapping the other lines is left to the caller.
 func (d Host) Print(w io.Writer, form Form) error {
-	_, err := io.WriteString(terminal.Writer{Writer: w}, d.displayNames().Replace(d.text(form)))
+	_, err := io.WriteString(terminal.Writer{Writer: w}, d.textWithNames(form))
 	return err
 }
+
+// NamesContainers reports whether the text of a form depends on the names of containers. Warnings and the plugin's
+// messages can bring them into any table, so it prints the text with made-up names too, and compares.
+func (d Host) NamesContainers(form Form) bool {
+	if d.Now.IsZero() {
+		d.Now = time.Now()
+	}
+	named := d
+	named.Endpoints = slices.Clone(d.Endpoints)
+	for i := range named.Endpoints {
+		named.Endpoints[i].Container = fmt.Sprint("container", i)
+	}
+	return named.textWithNames(form) != d.textWithNames(form)
+}
+
+func (d Host) textWithNames(form Form) string { return d.displayNames().Replace(d.text(form)) }
 
 // displayNames returns the known names, for the plugin's messages in the status.
 func (d Host) displayNames() *displayname.Table {
