@@ -64,30 +64,36 @@ func TestNeighborsFollowBothFamiliesWithoutEnginesAnnouncements(t *testing.T) {
 func TestAddressFromRangeIsProbedThreeTimesAfterRebootAndThenAnnounced(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "the split probe after a reboot and a power cut")
+	t.Run("reboot", func(t *testing.T) { checkSplitProbeAfter(t, func(e *harness.Engine) { e.Reboot(t) }) })
+	t.Run("power cut", func(t *testing.T) { checkSplitProbeAfter(t, func(e *harness.Engine) { e.CutPower(t) }) })
+}
+
+// checkSplitProbeAfter turns the engine's announcements off on an existing network, and starts its container after a boot.
+func checkSplitProbeAfter(t *testing.T, boot func(*harness.Engine)) {
+	t.Helper()
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	e.WeftNetwork(t, "lan", lanArgs("198.51.100.128/27", "-o", "mode=macvlan", "-o", "host_access=true")...)
 	e.Run(t, "web", "--network", "lan")
 	address := e.Address(t, "web", "lan")
 	weftNetworkCommand(t, e, "update", "lan", "-o", engineSilent, "--yes")
-	for _, boot := range []func(){func() { e.Reboot(t) }, func() { e.CutPower(t) }} {
-		boot()
-		port := e.LAN.CaptureARP(t, e.Machine)
-		since := time.Now()
-		e.Must(t, "start", "web")
-		checkARP(t, port, since, 3, address)
-		checkEngineIsSilent(t, port, since)
-		frames := port.Since(since)
-		announced := slices.IndexFunc(frames, harness.ARPFrame.IsAnnouncement)
-		if slices.ContainsFunc(frames[announced:], harness.ARPFrame.IsProbe) {
-			t.Errorf("an announcement came before the last probe: %v", frames)
-		}
+	boot(e)
+	port := e.LAN.CaptureARP(t, e.Machine)
+
+	since := time.Now()
+	e.Must(t, "start", "web")
+	checkARP(t, port, since, 3, address)
+	checkEngineIsSilent(t, port, since)
+	frames := port.Since(since)
+	announced := slices.IndexFunc(frames, harness.ARPFrame.IsAnnouncement)
+	if slices.ContainsFunc(frames[announced:], harness.ARPFrame.IsProbe) {
+		t.Errorf("an announcement came before the last probe: %v", frames)
 	}
 	e.RemoveAll(t)
 	e.CheckClean(t)
 }
 
-// The switch loses the first ARP frame after the boot, and a device has taken the address meanwhile.
+// A device has taken the address during the reboot, and misses the first ARP frame for it.
 func TestDeviceThatMissesFirstProbeAfterRebootIsReportedAndKeepsItsTraffic(t *testing.T) {
 	t.Parallel()
 	if harness.Suite.Version.Major < 29 {
