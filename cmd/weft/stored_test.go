@@ -242,6 +242,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"2a49770/engine-29.6"},
 		{"3986598/engine-29.6"},
 		{"f16399c/engine-29.6"}, {"f16399c/no-default-route"}, {"f16399c/no-password"}, {"f16399c/saved-policies"},
 		{"f16399c/peers-a", "f16399c/peers-b", "f16399c/peers-joined"}, {"f16399c/vpn-a", "f16399c/vpn-b"},
