@@ -46,10 +46,7 @@ func (p program) socketsFlags(c *cobra.Command, fs *pflag.FlagSet) func() ([]str
 	return func() ([]string, error) {
 		ctx := c.Root().Context() // If c is a group of commands, it has no context of its own.
 		sockets, err := find(ctx)
-		if ctx.Err() != nil { // The search has taken cancelled queries for missing plugins.
-			return nil, steps.Interrupted(ctx)
-		}
-		return sockets, err
+		return sockets, steps.OrInterrupted(ctx, err)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/weftnet/weft/internal/testutil/enginetest"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 	"github.com/weftnet/weft/overlay"
 )
 
@@ -132,5 +133,31 @@ func TestInterruptedCommandStillSaysWhatBecameOfItsChanges(t *testing.T) {
 		if got := withPlainInterrupt(ctx, message); got != want {
 			t.Errorf("%q: got %q, want %q", message, got, want)
 		}
+	}
+}
+
+func TestInterruptIsNotTakenForMissingCompose(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	for name, text := range map[string]string{"compose.yaml": "services: {}\n", "docker": "#!/bin/sh\n: >started; exec sleep 3600\n"} {
+		if err := os.WriteFile(name, []byte(text), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var out strings.Builder
+	p := programWithEngine(t, http.HandlerFunc(respondWithOneContainer))
+	p.out, p.err = &out, &out
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	exited := make(chan int, 1)
+	go func() { exited <- run(ctx, []string{"migrate", "--undo"}, p) }()
+	waittest.For(t, "the start of Compose", func() error {
+		_, err := os.Stat("started")
+		return err
+	})
+	interrupt()
+	if code := <-exited; code != 1 || out.String() != "weft: interrupted\n" {
+		t.Errorf("exit code %d, %q", code, out.String())
 	}
 }

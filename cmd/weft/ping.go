@@ -33,10 +33,7 @@ The exit code is 0 if TO answers, 1 if not, and 2 if the arguments are wrong. If
 			return err
 		}
 		list, err := explain.Ping(c.Context(), src, q, min(max(*count, 1), 100))
-		if c.Context().Err() != nil { // A cancelled probe looks like a lost one.
-			return steps.Interrupted(c.Context())
-		}
-		if err != nil {
+		if err := steps.OrInterrupted(c.Context(), err); err != nil {
 			return err
 		}
 		if *asJSON {

@@ -21,12 +21,7 @@ import (
 // something.
 func serveSilence(t *testing.T, onRequest func()) (socket string) {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "weft") //nolint:usetesting // The test's name would make the path too long for a socket.
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	socket = filepath.Join(dir, "s")
+	socket = filepath.Join(t.TempDir(), "s")
 	l, err := net.Listen("unix", socket)
 	if err != nil {
 		t.Fatal(err)

@@ -62,6 +62,15 @@ func Interrupted(ctx context.Context) error {
 	return fmt.Errorf("interrupted: %w", context.Cause(ctx))
 }
 
+// OrInterrupted returns the error of work that has only looked, or [Interrupted] if ctx has ended. The work may have
+// taken a cancelled query for a missing program, or a cancelled probe for a lost one.
+func OrInterrupted(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return Interrupted(ctx)
+	}
+	return err
+}
+
 // position returns the place of a step among those that are shown, such as "[2/5] ", or "" if there is only one.
 func position(list []Step, at int) string {
 	place, shown := 0, 0

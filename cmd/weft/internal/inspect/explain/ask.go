@@ -8,11 +8,13 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // Ask explains whether the sender reaches the receiver. If the sender is a container and the receiver a name, the name
 // must resolve in that container too.
 func Ask(ctx context.Context, src Sources, q Question) (Answer, error) {
+	defer progress.Begin(ctx, "following the path from %s to %s", q.From, q.To).End()
 	q = src.withRemoteSender(q)
 	a, err := askReceiver(ctx, src, q)
 	if note := src.duplicateNameNote(q); note != "" && err == nil {

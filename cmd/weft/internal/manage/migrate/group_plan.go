@@ -12,6 +12,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // GroupPlan writes a policy group for each service into the files of a project. It changes no container.
@@ -22,6 +23,7 @@ type GroupPlan struct {
 
 // NewGroupPlan reads a project. It changes nothing, but locks the project until [GroupPlan.Close].
 func NewGroupPlan(ctx context.Context, o Options) (*GroupPlan, error) {
+	defer progress.Begin(ctx, "reading the project").End()
 	files, err := findFiles(o)
 	if err != nil {
 		return nil, err
@@ -30,7 +32,7 @@ func NewGroupPlan(ctx context.Context, o Options) (*GroupPlan, error) {
 	if err := g.plan.lock(); err != nil {
 		return nil, err
 	}
-	if err := g.prepare(ctx); err != nil {
+	if err := steps.OrInterrupted(ctx, g.prepare(ctx)); err != nil {
 		g.Close()
 		return nil, err
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/dependents"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/progress"
@@ -99,7 +100,7 @@ func NewPlan(ctx context.Context, o Options) (*Plan, error) {
 	if err := p.lock(); err != nil {
 		return nil, err
 	}
-	if err := p.prepare(ctx); err != nil {
+	if err := steps.OrInterrupted(ctx, p.prepare(ctx)); err != nil {
 		p.Close()
 		return nil, err
 	}

@@ -10,12 +10,14 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/safefile"
 )
 
 // Run carries the plan out, and returns the lines that report the result. If a step fails, it goes back.
 // The error, or else the last line, names the other containers that ran before and do not run now.
 func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, err error) {
+	defer progress.Begin(ctx, "checking the project's containers").End()
 	if p.Recreates() && !runner.DryRun {
 		if err := p.recordOthers(ctx); err != nil {
 			return nil, err

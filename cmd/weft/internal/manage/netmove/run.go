@@ -7,11 +7,13 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/progress"
 )
 
 // Run moves the network, and goes back if that fails. It returns the lines of its report, also with an error. The error,
 // or else the last line, names the containers that ran before and do not run now.
 func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, err error) {
+	defer progress.Begin(ctx, "checking the containers and the network").End()
 	if err := runner.Run(ctx, steps.Check(p.writeJournal)); err != nil {
 		return nil, p.withDownAfterKill(ctx, err)
 	}

@@ -15,8 +15,10 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/safefile"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/poolstatus"
@@ -98,11 +100,12 @@ type Plan struct {
 
 // NewPlan checks the selected containers. It keeps other runs out until [Plan.Close].
 func NewPlan(ctx context.Context, o Options) (*Plan, error) {
+	defer progress.Begin(ctx, "reading the containers and their projects").End()
 	p := &Plan{options: o, hasSubnet: map[subnetKey]bool{}}
 	if err := p.lock(); err != nil {
 		return nil, err
 	}
-	if err := p.prepare(ctx); err != nil {
+	if err := steps.OrInterrupted(ctx, p.prepare(ctx)); err != nil {
 		p.Close()
 		return nil, p.withRemedy(err)
 	}
