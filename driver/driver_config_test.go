@@ -60,7 +60,7 @@ func (l unpacedLAN) AnnounceOnLAN(_ context.Context, x datapath.Announcement) (e
 	return err
 }
 
-func (unpacedLAN) StartingOnLAN(_ []netip.Prefix, s datapath.Start) bool {
+func (unpacedLAN) StartingOnLAN(_ netip.Addr, s datapath.Start) bool {
 	return s.Announce != datapath.AnnounceLater
 }
 

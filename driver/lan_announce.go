@@ -19,8 +19,8 @@ const (
 	// Upstream: Docker 28.5.2, 29.6.0: daemon/libnetwork/internal/l2disco/unsol_arp_linux.go, NewUnsolARP.
 	announceTimes    = 3
 	announceInterval = time.Second
-	// maxAnnouncements limits how many endpoints may wait for Announce. Only an overloaded host
-	// starts more at once.
+	// maxAnnouncements limits how many announcements may wait for Announce. Only an overloaded host
+	// starts more containers at once.
 	maxAnnouncements = 1024
 	// announceTime ends the announcements that get no turn because containers keep starting.
 	announceTime = 5 * time.Minute
@@ -28,14 +28,14 @@ const (
 	joinAnnounceTime = 2 * time.Second
 )
 
-// announcement is an endpoint whose addresses are to be announced to its neighbors.
+// announcement has addresses of an endpoint that are to be announced to its neighbors.
 type announcement struct {
 	datapath.Announcement
 	network string
 	onLAN   bool
 	sent    int
-	// finishProbe, if set, sends the rest of a split probe, and reports whether the addresses may be announced.
-	finishProbe func(context.Context) bool
+	// finishProbe, if set, sends the rest of a split probe. Only an urgent announcement comes before it.
+	finishProbe func(context.Context)
 }
 
 // announceJoinedLocked announces an endpoint that has just joined, or queues it for Announce. Endpoints on a LAN are
@@ -50,26 +50,43 @@ func (d *Driver) announceJoinedLocked(ctx context.Context, n *network, e *endpoi
 		Obsolete: func() bool { return !d.stillHolds(n, e) },
 	}
 	if x.onLAN {
-		start, split := d.noteStartOnLANLocked(n, e)
-		x.Urgent = d.pacedLAN.StartingOnLAN(e.rec.Addrs, start)
-		if len(split) > 0 {
-			x.finishProbe = func(ctx context.Context) bool { return d.finishSplitProbe(ctx, n, e, split) }
-		}
-	} else {
-		v, ok := d.backends[n.rec.Mode].Endpoint(n.rec, e.rec).Veth(record.HostEnd(e.rec.ID))
-		if !ok {
-			return
-		}
+		d.announceStartOnLANLocked(ctx, n, e, x)
+	} else if v, ok := d.backends[n.rec.Mode].Endpoint(n.rec, e.rec).Veth(record.HostEnd(e.rec.ID)); ok {
 		x.Link = v.Master
+		d.queueAnnouncement(x)
 	}
-	if n.rec.Options.OVS() != "" {
-		x.sent = announceTimes // Open vSwitch would learn the container's MAC address on the host's port.
-	} else if x.Urgent && d.announceThroughMacvlanLocked(ctx, n, e, x.Announcement) {
-		x.sent++
-	}
+}
+
+func (d *Driver) queueAnnouncement(x announcement) {
 	select {
 	case d.announcements <- x:
 	default:
+	}
+}
+
+// announceStartOnLANLocked announces each address of all at its own time.
+// The caller holds e.mu.
+func (d *Driver) announceStartOnLANLocked(ctx context.Context, n *network, e *endpoint, all announcement) {
+	var list []announcement
+	urgent := all.Announcement
+	urgent.Urgent = true
+	urgent.Addrs = nil
+	for _, a := range all.Addrs {
+		x := d.noteStartOnLANLocked(n, e, a, all)
+		list = append(list, x)
+		if x.Urgent {
+			urgent.Addrs = append(urgent.Addrs, a)
+		}
+	}
+	urgentSent := len(urgent.Addrs) > 0 && d.announceThroughMacvlanLocked(ctx, n, e, urgent)
+	for _, x := range list {
+		switch {
+		case n.rec.Options.OVS() != "": // Open vSwitch would learn the container's MAC address on the host's port.
+			x.sent = announceTimes
+		case x.Urgent && urgentSent:
+			x.sent = 1
+		}
+		d.queueAnnouncement(x)
 	}
 }
 
@@ -80,29 +97,30 @@ func (d *Driver) stillHolds(n *network, e *endpoint) bool {
 	return !n.deleting && n.endpoints[e.rec.ID] == e && e.holdsLocked()
 }
 
-// noteStartOnLANLocked records who has the addresses of an endpoint. It returns the frames that go with the start, and
-// the addresses whose probe is not finished.
+// noteStartOnLANLocked records that an endpoint has an address, tells the rate limit, and returns x for that address.
 // The caller holds e.mu.
-func (d *Driver) noteStartOnLANLocked(n *network, e *endpoint) (start datapath.Start, split []netip.Prefix) {
-	start = datapath.Start{EngineSilent: n.rec.Options.EngineSilent, Announce: datapath.AnnounceLater}
-	holder := probe.Holder{Endpoint: e.rec.ID, Name: e.requester, MAC: e.rec.MAC, CarrierChanges: d.pacedLAN.CarrierChanges(n.lanLinkLocked())}
-	for _, a := range e.rec.Addrs {
-		key := probe.Key{Link: n.lanLinkLocked(), Addr: a.Addr()}
-		announce, isSplit := d.known.Started(key, holder, !n.rec.Options.NoProbe, d.now())
-		start.Announce = min(start.Announce, announce)
-		if isSplit {
-			split = append(split, a)
+func (d *Driver) noteStartOnLANLocked(n *network, e *endpoint, a netip.Prefix, x announcement) announcement {
+	key := probe.Key{Link: x.Link, Addr: a.Addr()}
+	holder := probe.Holder{Endpoint: e.rec.ID, Name: e.requester, MAC: e.rec.MAC, CarrierChanges: d.pacedLAN.CarrierChanges(x.Link)}
+	when, split := d.known.Started(key, holder, !n.rec.Options.NoProbe, d.now())
+	if swarm.IsNetwork(n.id) {
+		when = datapath.AnnounceAtStart
+	}
+	x.Addrs = []netip.Prefix{a}
+	x.Urgent = d.pacedLAN.StartingOnLAN(a.Addr(), datapath.Start{EngineSilent: n.rec.Options.EngineSilent, Announce: when})
+	if split {
+		x.finishProbe = func(ctx context.Context) { d.finishSplitProbe(ctx, e, a) }
+		x.Obsolete = func() bool {
+			_, conflict := d.known.Conflict(key)
+			return conflict || !d.stillHolds(n, e)
 		}
 	}
-	if swarm.IsNetwork(n.id) {
-		start.Announce = datapath.AnnounceAtStart
-	}
-	return start, split
+	return x
 }
 
 // noteStopOnLANLocked records that an endpoint has given up its addresses. heldUntilNow is false if it may have lost them
 // earlier.
-// The caller holds e.mu.
+// The caller holds e.mu, and may hold d.mu.
 func (d *Driver) noteStopOnLANLocked(n *network, e *endpoint, heldUntilNow bool) {
 	if n.traits.LAN == "" {
 		return
@@ -148,19 +166,21 @@ func (d *Driver) Announce(ctx context.Context) error {
 	}
 }
 
-// announceOnLAN sends the remaining announcements of an endpoint, while it exists.
+// announceOnLAN sends the remaining frames for an address, while its endpoint exists.
 func (d *Driver) announceOnLAN(ctx context.Context, x announcement) {
 	ctx, cancel := context.WithTimeout(ctx, announceTime)
 	defer cancel()
-	if x.finishProbe != nil && !x.finishProbe(ctx) {
-		return
+	if x.Urgent && x.sent == 0 {
+		d.logAnnounceError(x.network, d.pacedLAN.AnnounceOnLAN(ctx, x.Announcement))
+		x.sent++
+	}
+	x.Urgent = false
+	if x.finishProbe != nil {
+		x.finishProbe(ctx)
 	}
 	for ; x.sent < announceTimes; x.sent++ {
-		if x.sent > 0 {
-			x.Urgent = false
-			if !supervise.Sleep(ctx, announceInterval) {
-				return
-			}
+		if x.sent > 0 && !supervise.Sleep(ctx, announceInterval) {
+			return
 		}
 		if x.Obsolete() {
 			return

@@ -10,7 +10,7 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-var heldAtShutdown = allocation.ProbeHint{Container: "web", HeldAtShutdown: true}
+var heldAtShutdown = allocation.ProbeHint{Container: "web", HeldAtShutdown: true, OwnDriver: true}
 
 func TestOnlyMovedAddressIsAnnouncedWhileOtherContainersWait(t *testing.T) {
 	web, db := allocation.ProbeHint{Container: "web"}, allocation.ProbeHint{Container: "db"}
@@ -107,6 +107,26 @@ func TestReplyToRestOfSplitProbeIsConflictAndWithholdsAnnouncements(t *testing.T
 	}
 }
 
+func TestLateReplyToRestOfSplitProbeEndsAnnouncements(t *testing.T) {
+	p := newProbeRig(t, net1)
+	p.startContainer(t, heldAtShutdown)
+	x := <-p.d.announcements
+	synctest.Test(t, func(t *testing.T) {
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			p.d.announceOnLAN(t.Context(), x)
+		}()
+		time.Sleep(announceInterval / 2)
+		synctest.Wait()
+		p.probes[1].LateReply(datapath.MAC{2, 0x11})
+		<-done
+	})
+	if conflicts := p.d.statusFromMemory().Endpoints[0].Conflicts; len(conflicts) != 1 || p.announced != 1 {
+		t.Errorf("conflicts %v and %d announcements, want one of each", conflicts, p.announced)
+	}
+}
+
 func TestUnfinishedSplitProbeIsRepeatedWhole(t *testing.T) {
 	p := newProbeRig(t, net1)
 	p.startContainer(t, heldAtShutdown)
@@ -119,9 +139,13 @@ func TestUnfinishedSplitProbeIsRepeatedWhole(t *testing.T) {
 	}
 }
 
-func TestTaskOfSwarmGetsNoSplitProbe(t *testing.T) {
+func TestTaskOfSwarmAndContainerOfOtherDriverGetNoSplitProbe(t *testing.T) {
 	p := newProbeRig(t, "abcdefghijklmnopqrstuvwxy")
 	if sent := p.startContainer(t, heldAtShutdown); sent.Part != datapath.WholeProbe {
-		t.Errorf("probe %+v", sent)
+		t.Errorf("a task: probe %+v", sent)
+	}
+	p = newProbeRig(t, net1)
+	if sent := p.startContainer(t, allocation.ProbeHint{Container: "web", HeldAtShutdown: true}); sent.Part != datapath.WholeProbe {
+		t.Errorf("a request that may be another driver's: probe %+v", sent)
 	}
 }

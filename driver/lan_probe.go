@@ -162,11 +162,7 @@ func (d *Driver) sendProbe(ctx context.Context, n *network, p datapath.Probe) (h
 	p.Known = plan.Known
 	p.Part = plan.Part
 	p.Start.Announce = plan.Announce
-	p.LateReply = func(from datapath.MAC) {
-		if d.known.LateReply(key, from, d.now()) {
-			d.warnOfConflict(n, key.Addr, from)
-		}
-	}
+	p.LateReply = d.lateReplyHandler(n, key)
 	holder, taken, err = d.pacedLAN.ProbeOnLAN(ctx, p)
 	switch {
 	case taken || err != nil:
@@ -175,6 +171,15 @@ func (d *Driver) sendProbe(ctx context.Context, n *network, p datapath.Probe) (h
 		d.known.Passed(key, plan, d.now())
 	}
 	return holder, taken, err
+}
+
+// lateReplyHandler returns the function that records a reply which comes after a probe has ended.
+func (d *Driver) lateReplyHandler(n *network, key probe.Key) func(from datapath.MAC) {
+	return func(from datapath.MAC) {
+		if d.known.LateReply(key, from, d.now()) {
+			d.warnOfConflict(n, key.Addr, from)
+		}
+	}
 }
 
 func (d *Driver) warnOfConflict(n *network, a netip.Addr, device datapath.MAC) {

@@ -50,7 +50,7 @@ func (p *probeRig) ProbeOnLAN(ctx context.Context, probe datapath.Probe) (datapa
 	return p.host.Probe(ctx, probe.Link, probe.Addr)
 }
 
-func (p *probeRig) StartingOnLAN(_ []netip.Prefix, s datapath.Start) bool {
+func (p *probeRig) StartingOnLAN(_ netip.Addr, s datapath.Start) bool {
 	p.start = s
 	return s.Announce == datapath.AnnounceAtStart || s.Announce == datapath.AnnounceUnlessBusy && !p.busy
 }

@@ -67,27 +67,23 @@ func (d *Driver) leaseSigns(n record.Network, e record.Endpoint) (signs probe.Si
 	return signs
 }
 
-// finishSplitProbe sends the frames that a split probe has left for after the start. If they prove nothing, Reprobe
-// takes over. It reports false if a device has one of the endpoint's addresses.
-func (d *Driver) finishSplitProbe(ctx context.Context, n *network, e *endpoint, addrs []netip.Prefix) (announce bool) {
+// finishSplitProbe sends the frames that the split probe of an address has left for after the start. If they prove
+// nothing, Reprobe takes over.
+func (d *Driver) finishSplitProbe(ctx context.Context, e *endpoint, a netip.Prefix) {
 	if !supervise.Sleep(ctx, splitProbePause) {
-		return false
+		return
 	}
 	for _, l := range d.probedLANs() {
-		rec, running := l.endpoints[e]
-		if !running {
+		if _, running := l.endpoints[e]; !running {
 			continue
 		}
-		rec.Addrs = addrs
-		l.endpoints[e] = rec
-		if err := d.reprobeEndpoint(ctx, l, e, datapath.MAC{}, datapath.RemainingFrames); err != nil {
+		p := datapath.Probe{Link: l.link, Addr: a.Addr(), Part: datapath.RemainingFrames}
+		p.LateReply = d.lateReplyHandler(l.n, probe.Key{Link: l.link, Addr: a.Addr()})
+		if err := d.reprobeAddress(ctx, l, e, p, datapath.MAC{}); err != nil {
 			e.reprobe.CompareAndSwap(nil, new(probe.Schedule))
 			supervise.Wake(d.reprobeDue)
 		}
 	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.conflictsLocked(n, e) == nil
 }
 
 // probedLAN is a copy of what the probes need of a network, so that they hold no lock.
@@ -152,7 +148,7 @@ func (d *Driver) reprobeAll(ctx context.Context) (inDoubt bool) {
 func (d *Driver) reprobeLAN(ctx context.Context, l probedLAN, due map[*endpoint]probe.Signs) {
 	router, reached := d.probeGateway(ctx, l)
 	for e, signs := range due {
-		err := d.reprobeEndpoint(ctx, l, e, router, datapath.WholeProbe)
+		err := d.reprobeEndpoint(ctx, l, e, router)
 		if err == nil && reached && !signs.LeaseInDoubt {
 			e.reprobe.Store(nil)
 		} else {
@@ -173,31 +169,39 @@ func (d *Driver) probeGateway(ctx context.Context, l probedLAN) (router datapath
 // errRouterReturned means that a reply to a probe came from a router that had been silent just before.
 var errRouterReturned = errors.New("the router has returned during the probe")
 
-// reprobeEndpoint probes the addresses of an endpoint, and records a conflict.
-func (d *Driver) reprobeEndpoint(ctx context.Context, l probedLAN, e *endpoint, router datapath.MAC, part datapath.ProbePart) error {
-	rec := l.endpoints[e]
-	for _, a := range rec.Addrs {
-		if !d.stillHolds(l.n, e) {
-			return nil
-		}
-		p := datapath.Probe{Link: l.link, Addr: a.Addr(), Part: part, OwnersOnly: true, Background: true, Ignore: []datapath.MAC{rec.MAC}}
-		if p.Addr != l.gateway {
-			p.Ignore = append(p.Ignore, router)
-		}
-		device, taken, err := d.pacedLAN.ProbeOnLAN(ctx, p)
-		if err != nil {
+// reprobeEndpoint probes the addresses of an endpoint.
+func (d *Driver) reprobeEndpoint(ctx context.Context, l probedLAN, e *endpoint, router datapath.MAC) error {
+	for _, a := range l.endpoints[e].Addrs {
+		if err := d.reprobeAddress(ctx, l, e, datapath.Probe{Link: l.link, Addr: a.Addr()}, router); err != nil {
 			return err
 		}
-		if !taken || !d.stillHolds(l.n, e) {
-			continue
-		}
-		if router == (datapath.MAC{}) {
-			if returned, _ := d.probeGateway(ctx, l); returned == device {
-				return errRouterReturned
-			}
-		}
-		d.known.Shared(probe.Key{Link: l.link, Addr: p.Addr}, rec.ID, device, d.now())
-		d.warnOfConflict(l.n, p.Addr, device)
 	}
+	return nil
+}
+
+// reprobeAddress sends a probe for an address of a running endpoint, and records a conflict. router is zero if the
+// gateway's MAC address is unknown.
+func (d *Driver) reprobeAddress(ctx context.Context, l probedLAN, e *endpoint, p datapath.Probe, router datapath.MAC) error {
+	if !d.stillHolds(l.n, e) {
+		return nil
+	}
+	rec := l.endpoints[e]
+	p.OwnersOnly = true
+	p.Background = true
+	p.Ignore = []datapath.MAC{rec.MAC}
+	if p.Addr != l.gateway {
+		p.Ignore = append(p.Ignore, router)
+	}
+	device, taken, err := d.pacedLAN.ProbeOnLAN(ctx, p)
+	if err != nil || !taken || !d.stillHolds(l.n, e) {
+		return err
+	}
+	if router == (datapath.MAC{}) {
+		if returned, _ := d.probeGateway(ctx, l); returned == device {
+			return errRouterReturned
+		}
+	}
+	d.known.Shared(probe.Key{Link: l.link, Addr: p.Addr}, rec.ID, device, d.now())
+	d.warnOfConflict(l.n, p.Addr, device)
 	return nil
 }

@@ -155,7 +155,7 @@ func TestProbeHintNamesOnlyAddressThatNameHeldAtShutdown(t *testing.T) {
 	const pool = "weft-local,10.1.0.0/24"
 	for name, c := range map[string]struct {
 		script, container, want string
-		held                    bool
+		reserve, held           bool
 	}{
 		"reboot":                     {script: "stop; end", container: "web", held: true},
 		"power cut":                  {script: "kill; stop", container: "web", held: true},
@@ -165,6 +165,7 @@ func TestProbeHintNamesOnlyAddressThatNameHeldAtShutdown(t *testing.T) {
 		"stopped before a power cut": {script: "stop; kill", container: "web"},
 		"started long after it":      {script: "stop; end; pass 2m", container: "web"},
 		"another name, with --ip":    {script: "stop; end", container: "db", want: "10.1.0.1"},
+		"reserved for another name":  {script: "stop; end", container: "db", reserve: true},
 		"no name, with --ip":         {script: "stop; end", want: "10.1.0.1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -174,6 +175,10 @@ func TestProbeHintNamesOnlyAddressThatNameHeldAtShutdown(t *testing.T) {
 			for event := range strings.SplitSeq(strings.ReplaceAll(c.script, "stop", "stop web"), "; ") {
 				g.do(event)
 			}
+			if c.reserve {
+				g.testHost.do("forget weft-local web")
+				g.testHost.do("reserve weft-local 10.1.0.1 " + c.container)
+			}
 			var hint allocation.ProbeHint
 			g.networks.CheckFree = func(ctx context.Context, _ netip.Prefix, _ netip.Addr) error {
 				hint = allocation.ProbeHintFrom(ctx)
@@ -182,7 +187,7 @@ func TestProbeHintNamesOnlyAddressThatNameHeldAtShutdown(t *testing.T) {
 			if got := g.addressFor(pool, c.container, c.want); got != "10.1.0.1/24" {
 				t.Fatal(got)
 			}
-			if hint.HeldAtShutdown != c.held || hint.Fixed != (c.want != "") {
+			if hint.HeldAtShutdown != c.held || hint.Fixed != (c.want != "" || c.reserve) {
 				t.Errorf("hint %+v, want HeldAtShutdown: %t", hint, c.held)
 			}
 		})

@@ -56,7 +56,7 @@ type Start struct {
 // AnnounceTime says when a container's address is first announced.
 type AnnounceTime int
 
-// These are the values of AnnounceTime, from the earliest to the latest.
+// These are the values of AnnounceTime.
 const (
 	// AnnounceAtStart is for an address that neighbors have probably cached with another MAC address.
 	AnnounceAtStart AnnounceTime = iota
@@ -77,6 +77,7 @@ type Announcement struct {
 	// Macvlan, if set, is the container's interface, which must stay on the host during the call. Frames that are sent
 	// through it also reach the other macvlans of the parent.
 	Macvlan string
-	// Obsolete, if set, reports whether the container has stopped while the announcement waited for its turn.
+	// Obsolete, if set, reports whether the container has stopped, or a device has claimed its address, while the
+	// announcement waited for its turn.
 	Obsolete func() bool
 }

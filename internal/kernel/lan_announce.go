@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// errObsolete means that a container has stopped while its announcement waited.
-var errObsolete = errors.New("the container has stopped")
+// errObsolete means that an announcement has become wrong while it waited.
+var errObsolete = errors.New("the address is no longer the container's alone")
 
 // Announce tells the devices on a link, and this host itself, that one of them has an address. It
 // sends one unsolicited frame: an ARP announcement (RFC 5227, section 3) or an unsolicited
@@ -38,16 +38,10 @@ func (k *Kernel) Announce(link string, a netip.Addr, mac datapath.MAC) error {
 	return nil
 }
 
-// StartingOnLAN tells the rate limit that a container with these addresses is about to start. It reports whether their
-// first announcement is due now.
-func (k *Kernel) StartingOnLAN(addrs []netip.Prefix, s datapath.Start) (announceNow bool) {
-	announceNow = true
-	for _, a := range addrs {
-		if !k.lanRate.Starting(a.Addr(), s) {
-			announceNow = false
-		}
-	}
-	return announceNow
+// StartingOnLAN tells the rate limit that a container with an address is about to start. It reports whether the first
+// announcement is due now.
+func (k *Kernel) StartingOnLAN(a netip.Addr, s datapath.Start) (announceNow bool) {
+	return k.lanRate.Starting(a, s)
 }
 
 // AnnounceOnLAN is like [Kernel.Announce], but waits until the rate limit allows each frame.

@@ -72,8 +72,9 @@ func (t *KnownAddresses) Plan(k Key, request allocation.ProbeHint, carrierChange
 	switch {
 	case t.knownLocked(k, request, carrierChanges, now):
 		return Plan{Known: true}
-	case request.HeldAtShutdown && t.entries[k] == nil && !t.anyFailedLocked(k):
-		// An announcement would draw the traffic of a device that has not replied yet.
+	case request.HeldAtShutdown && request.OwnDriver && t.entries[k] == nil && !t.anyFailedLocked(k):
+		// Only Join sends the other frames. Until then, an announcement would draw the traffic of a device
+		// that has not replied yet.
 		return Plan{Part: datapath.FirstFrame, Announce: datapath.AnnounceLater}
 	case request.Fixed || t.departedLatelyLocked(k.Addr, now):
 		return Plan{Announce: datapath.AnnounceAtStart}

@@ -85,8 +85,12 @@ func (al *Allocator) Rule(r Rules) (lost []Binding) {
 		delete(al.owners, a)
 		al.unhold(a)
 	}
+	earlier := al.rules.Reserved
 	al.rules = r
 	for name, a := range r.Reserved {
+		if earlier[name] != a {
+			al.noteNewOwner(a)
+		}
 		lost = append(lost, al.Unbind(a)...)
 		if n := al.byName[name]; n != nil {
 			lost = append(lost, al.Unbind(n.Address)...)

@@ -21,6 +21,8 @@ type Release struct {
 	// start means that the address was released while the engine itself started or stopped. All of the engine's
 	// containers restart afterwards.
 	start bool
+	// newOwner means that the address has been reserved since, perhaps for another name.
+	newOwner bool
 }
 
 const (
@@ -69,7 +71,14 @@ func (al *Allocator) HeldAtShutdown(a netip.Addr, now time.Time) bool {
 	if now.Sub(al.started) >= startedTime {
 		return false
 	}
-	return slices.ContainsFunc(al.releases, func(r Release) bool { return r.Address == a && r.start })
+	return slices.ContainsFunc(al.releases, func(r Release) bool { return r.Address == a && r.start && !r.newOwner })
+}
+
+// noteNewOwner records that an address has got a reservation.
+func (al *Allocator) noteNewOwner(a netip.Addr) {
+	if i := slices.IndexFunc(al.releases, func(r Release) bool { return r.Address == a }); i >= 0 {
+		al.releases[i].newOwner = true
+	}
 }
 
 // RecentlyReleased returns the available addresses that this host's containers have released lately or at the last
