@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/plugin"
 )
@@ -106,7 +107,10 @@ func driverSettings(text string) (settings []composefile.Setting) {
 		if n.Driver == "" || (compare.Network{Driver: n.Driver}).BuiltIn() {
 			continue
 		}
-		paths := [][]any{{"driver"}, {"driver_opts", "mode"}, {"driver_opts", "egress"}, {"driver_opts", record.OptionMasqueradeBridges}}
+		paths := [][]any{{"driver"}}
+		for _, option := range []string{"mode", "egress", record.OptionMasqueradeBridges, plugin.OptionAdvertiseCount} {
+			paths = append(paths, []any{"driver_opts", option})
+		}
 		if n.IPAM.Driver == n.Driver {
 			paths = append(paths, []any{"ipam", "driver"})
 		}

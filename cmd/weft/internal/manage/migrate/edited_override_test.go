@@ -18,6 +18,10 @@ func TestUndoKeepsTheUsersPartOfAnOverride(t *testing.T) {
 		{written + "# note", "# note\nservices: {}\n"},
 		{written + "  proxy:\n    external: true\n", "networks:\n  proxy:\n    external: true\n"},
 		{strings.Replace(written, "10.1.", "10.2.", 1), "networks:\n  default:\n    ipam:\n      config:\n      - subnet: 10.2.0.0/24\n"},
+		{
+			header + "0\nnetworks:\n  lan:\n    driver: weft\n    driver_opts:\n      com.docker.network.advertise_addr_nmsgs: \"0\"\n      parent: eth1\n",
+			"networks:\n  lan:\n    driver_opts:\n      parent: eth1\n",
+		},
 	} {
 		if got, err := usersPart(c.text); err != nil || got != c.want {
 			t.Errorf("%q: got %q, %v; want %q", c.text, got, err, c.want)

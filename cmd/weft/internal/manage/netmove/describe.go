@@ -94,9 +94,10 @@ func (p *Plan) predict(ctx context.Context) error {
 // noteDifferences tells of the differences that the comparison does not cover.
 func (p *Plan) noteDifferences() {
 	from, to := p.move.From, p.move.To
+	addedByWeft := []string{record.OptionMode, record.OptionMasqueradeBridges, plugin.OptionAdvertiseCount}
 	for _, option := range slices.Sorted(maps.Keys(from.Options)) {
 		typed := p.move.Changes.hasAny(option) || option == plugin.OptionMTU && p.move.Changes.hasAny("mtu")
-		if _, stays := to.Options[option]; !stays && !typed && option != record.OptionMode && option != record.OptionMasqueradeBridges {
+		if _, stays := to.Options[option]; !stays && !typed && !slices.Contains(addedByWeft, option) {
 			p.notef("The option %s=%s is left out: Docker's driver ignores it.", option, from.Options[option])
 		}
 	}

@@ -103,7 +103,7 @@ func (n network) onDocker() network {
 		return !ofLAN && !strings.HasPrefix(option, plugin.OptionPrefix)
 	})
 	if onLAN(n.compared()) && to.Options[plugin.OptionAdvertiseCount] == plugin.NoAnnouncements {
-		delete(to.Options, plugin.OptionAdvertiseCount) // Docker's drivers have no other announcements.
+		delete(to.Options, plugin.OptionAdvertiseCount) // Without the option, Docker announces the addresses again.
 	}
 	delete(to.Labels, addressesLabel)
 	return to

@@ -28,5 +28,10 @@ func TestEnginesAnnouncementsAreOffOnlyWhileLANNetworkIsOnWeft(t *testing.T) {
 		if got := moved.onDocker().Options[plugin.OptionAdvertiseCount]; got != c.given {
 			t.Errorf("%+v: back on Docker's driver, the option is %q", c, got)
 		}
+		undo := Plan{move: journal{From: moved, To: moved.onDocker()}}
+		undo.noteDifferences()
+		if len(undo.notes) > 0 {
+			t.Errorf("%+v: the way back notes %q", c, undo.notes)
+		}
 	}
 }
