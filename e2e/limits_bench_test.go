@@ -56,6 +56,11 @@ var limitedBenchmarks = []struct {
 		limit.AtMost(1.02, "processor time: container to container, nothing records, against 1.3.0"),
 		limit.AtMost(1.05, "processor time: container to container, beside a recording, against 1.3.0"),
 	}},
+	{"commands", commandsWithLimits, []limit.Limit{
+		limit.AtMost(1.2, "processor time: weft ps, against docker ps"),
+		limit.AtMost(5, "processor time: network update, against docker restart"),
+		limit.AtMost(3, "processor time: doctor with 1,000 NAT rules, against none"),
+	}},
 	{"overlay", BenchmarkOverlayThroughput, []limit.Limit{
 		limit.AtLeast(0.9, "overlay: TCP between hosts"),
 	}},

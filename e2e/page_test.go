@@ -5,6 +5,7 @@ package e2e
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -87,8 +88,13 @@ func TestPageAndMetricsShowRefusedConnections(t *testing.T) {
 
 // getFromPage requests a path of a plugin with METRICS=:9793.
 func getFromPage(e *harness.Engine, path string, wgetFlags ...string) (string, error) {
+	return harness.Output(pageRequest(e, path, wgetFlags...))
+}
+
+// pageRequest returns the command that getFromPage runs.
+func pageRequest(e *harness.Engine, path string, wgetFlags ...string) *exec.Cmd {
 	command := append([]string{"busybox", "wget", "-Y", "off", "-qO-"}, wgetFlags...)
-	return harness.Output(e.InNet(append(command, "http://127.0.0.1:9793"+path)...))
+	return e.InNet(append(command, "http://127.0.0.1:9793"+path)...)
 }
 
 // awaitPageData waits until the JSON of the web page contains all texts.
