@@ -29,6 +29,15 @@ func NewInventoryCache(socket string) *InventoryCache {
 	return &InventoryCache{query: func(ctx context.Context) (listing.Inventory, error) { return NewClient(socket).Inventory(ctx, false) }}
 }
 
+// NewNetworkNameCache is like NewInventoryCache, but its inventories have no containers, which take most of the time.
+func NewNetworkNameCache(socket string) *InventoryCache {
+	query := func(ctx context.Context) (listing.Inventory, error) {
+		names, err := NewClient(socket).NetworkNames(ctx)
+		return listing.Inventory{Networks: names}, err
+	}
+	return &InventoryCache{query: query}
+}
+
 // Get returns the current inventory. If the engine fails or is slow, it returns the previous one, which may be empty.
 // The caller must not modify it.
 func (c *InventoryCache) Get(ctx context.Context) listing.Inventory {

@@ -31,8 +31,11 @@ func (d *daemon) serveWeb(ctx context.Context) {
 	s := web.New(addr, name)
 	s.Handle("/metrics", d.metrics)
 	c := page.Config{
-		Watch: d.metrics.Watch, Docker: d.metrics.Docker, Reports: d.reports, Connections: d.recordedConnections,
+		Watch: d.metrics.Watch, Reports: d.reports, Connections: d.recordedConnections,
 		Name: name, OpenTopology: addr.Addr().IsLoopback(),
+	}
+	if hasEngineSocket() {
+		c.Docker = engine.NewInventoryCache(engineSocket).Get
 	}
 	if err != nil {
 		c.Name = "this host"
@@ -56,7 +59,7 @@ func (d *daemon) newMetrics() *metrics.Metrics {
 		RefusedConnections: d.refusedConnections,
 	}
 	if hasEngineSocket() {
-		c.Docker = engine.NewInventoryCache(engineSocket).Get
+		c.Docker = engine.NewNetworkNameCache(engineSocket).Get
 	}
 	return metrics.New(c)
 }

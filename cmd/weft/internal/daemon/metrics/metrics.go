@@ -24,7 +24,7 @@ type Config struct {
 	Restarts func() map[string]int
 	// RefusedConnections returns how many attempts the policy has refused, by network ID.
 	RefusedConnections func() map[string]uint64
-	// Docker returns the engine's networks and containers. It is nil without the engine's socket.
+	// Docker returns the names of the engine's networks. It is nil without the engine's socket.
 	Docker func(context.Context) listing.Inventory
 }
 
