@@ -94,6 +94,34 @@ func (c Client) ListAgain(ctx context.Context, earlier Listing, filters ...Filte
 	return slices.SortedFunc(maps.Values(byID), compareNames), nil
 }
 
+// ListStates is like [Client.ListAgain], but is also up to date in which containers exist, and which are up. No filter
+// shows that a container was removed or started, so it lists all again if their number or the stopped ones suggest that.
+func (c Client) ListStates(ctx context.Context, earlier Listing, filters ...Filter) ([]Container, error) {
+	info, err := c.Info(ctx) // It comes first, so that a new container cannot make up for a removed one.
+	if err != nil {
+		return nil, err
+	}
+	wereDown := map[string]bool{}
+	for _, container := range earlier.Containers {
+		if slices.Contains(NotUp["status"], container.State.Status) {
+			wereDown[container.ID] = true
+		}
+	}
+	wereUp := earlier
+	wereUp.Containers = slices.DeleteFunc(slices.Clone(earlier.Containers), func(c Container) bool { return wereDown[c.ID] })
+	list, err := c.ListAgain(ctx, wereUp, append(filters, NotUp)...)
+	if err != nil {
+		return nil, err
+	}
+	for _, container := range list {
+		delete(wereDown, container.ID)
+	}
+	if len(wereDown) > 0 || len(list) != info.Containers {
+		return c.ListContainers(ctx)
+	}
+	return list, nil
+}
+
 // legacyLinks returns the values of --link on the default bridge, by the name of the container that has them. The list
 // shows each as a further name of its target, /OWNER/ALIAS.
 func legacyLinks(items []listedContainer) map[string][]string {

@@ -44,3 +44,14 @@ func TestOnlySwarmsNetworksAreInspected(t *testing.T) {
 		t.Errorf("got %s, %v; want %s", got, err, want)
 	}
 }
+
+func TestNetworkNameCacheListsNoContainers(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("/networks", func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, `[{"Id":"1","Name":"shop"}]`) })
+	mux.HandleFunc("/containers/json", func(http.ResponseWriter, *http.Request) { t.Error("the containers were listed") })
+
+	inventory, err := NewNetworkNameCache(enginetest.Serve(t, mux)).query(t.Context())
+	if inventory.Networks["1"] != "shop" || err != nil {
+		t.Errorf("got %+v, %v; want the network shop", inventory, err)
+	}
+}

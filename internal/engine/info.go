@@ -11,6 +11,7 @@ type Info struct {
 	ServerVersion   string
 	OperatingSystem string
 	DockerRootDir   string
+	Containers      int
 	SecurityOptions []string
 	FirewallBackend struct{ Driver string } // empty if the engine does not report it
 }

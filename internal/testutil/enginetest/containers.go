@@ -26,6 +26,7 @@ type Containers struct {
 func (f *Containers) Handle(mux *http.ServeMux) {
 	mux.HandleFunc("GET /containers/json", f.serveList)
 	mux.HandleFunc("GET /containers/{id}/json", f.serveInspection)
+	mux.HandleFunc("GET /info", f.serveCount)
 }
 
 // Set creates or changes containers.
@@ -57,6 +58,12 @@ func (f *Containers) Reads(name string) int {
 
 func (f *Containers) index(name string) int {
 	return slices.IndexFunc(f.list, func(c Container) bool { return c.Name == name })
+}
+
+func (f *Containers) serveCount(w http.ResponseWriter, _ *http.Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	_ = json.NewEncoder(w).Encode(map[string]int{"Containers": len(f.list)}) // The client reports a broken response.
 }
 
 func (f *Containers) serveList(w http.ResponseWriter, r *http.Request) {

@@ -27,7 +27,7 @@ func (p *Plan) withDownAfterKill(ctx context.Context, err error) error {
 // describeDown names the containers that ran before the move and do not run now, each with the command that starts it.
 // It returns "" if there is none.
 func (p *Plan) describeDown(ctx context.Context) string {
-	all, err := p.listContainers(ctx)
+	all, err := p.listStates(ctx)
 	if err != nil {
 		return fmt.Sprintf("it is unknown whether the containers run (%v); check %s in docker ps", err, strings.Join(p.move.running(), ", "))
 	}

@@ -144,7 +144,7 @@ func (p *Plan) writeJournal(ctx context.Context) error {
 	if err := p.leaveClosed(ctx); err != nil {
 		return err
 	}
-	others, err := dependents.Record(ctx, p.options.Docker, p.listing.Containers, p.containers, p.move.Others)
+	others, err := dependents.Record(ctx, p.options.Docker, p.listed, p.containers, p.move.Others)
 	if err != nil {
 		return err
 	}

@@ -21,26 +21,27 @@ type member struct {
 	Recreate string `json:",omitempty"`
 }
 
-// listContainers returns all containers of the host, with the details of the members.
-func (p *Plan) listContainers(ctx context.Context) ([]engine.Container, error) {
-	listing, err := p.options.Docker.List(ctx, nil)
-	if err != nil {
-		return nil, err
-	}
-	p.listing = listing
-	return p.inspectMembers(ctx, listing.Containers)
-}
-
-// listAgain is like listContainers, but costs nothing for unrelated containers. Besides the members, only the new
-// containers and those that pass a filter are up to date.
+// listAgain returns all containers of the host, with the details of the members. Of the others, only the new ones and
+// those that pass a filter are newer than the plan.
 func (p *Plan) listAgain(ctx context.Context, filters ...engine.Filter) ([]engine.Container, error) {
-	attached := engine.Filter{"network": {p.name()}}
-	listed, err := p.options.Docker.ListAgain(ctx, p.listing, append(filters, attached)...)
+	listed, err := p.options.Docker.ListAgain(ctx, p.listing, append(filters, p.attached())...)
 	if err != nil {
 		return nil, err
 	}
 	return p.inspectMembers(ctx, listed)
 }
+
+// listStates is like listAgain, but also tells which of the others exist and run now.
+func (p *Plan) listStates(ctx context.Context) ([]engine.Container, error) {
+	listed, err := p.options.Docker.ListStates(ctx, p.listing, p.attached())
+	if err != nil {
+		return nil, err
+	}
+	return p.inspectMembers(ctx, listed)
+}
+
+// attached returns the filter for the containers on the network.
+func (p *Plan) attached() engine.Filter { return engine.Filter{"network": {p.name()}} }
 
 // inspectMembers adds the details of the members to a list.
 func (p *Plan) inspectMembers(ctx context.Context, listed []engine.Container) ([]engine.Container, error) {
@@ -52,8 +53,11 @@ func (p *Plan) inspectMembers(ctx context.Context, listed []engine.Container) ([
 }
 
 // readMembers adds the network's containers to the move, and takes out those that were removed since an earlier run.
-func (p *Plan) readMembers(ctx context.Context) error {
-	all, err := p.listContainers(ctx)
+func (p *Plan) readMembers(ctx context.Context) (err error) {
+	if p.listing, err = p.options.Docker.List(ctx, nil); err != nil {
+		return err
+	}
+	all, err := p.inspectMembers(ctx, p.listing.Containers)
 	if err != nil {
 		return err
 	}
@@ -196,10 +200,11 @@ func (j journal) selectMembers(all []engine.Container) (list []engine.Container)
 
 // checkUnchanged makes sure that the plan still holds after the user has read it.
 func (p *Plan) checkUnchanged(ctx context.Context) error {
-	all, err := p.listContainers(ctx)
+	all, err := p.listStates(ctx)
 	if err != nil {
 		return err
 	}
+	p.listed = all
 	describe := func(list []engine.Container) map[string]string {
 		states := map[string]string{}
 		for _, c := range list {

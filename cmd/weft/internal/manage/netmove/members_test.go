@@ -12,7 +12,7 @@ import (
 	"github.com/weftnet/weft/internal/testutil/enginetest"
 )
 
-// planWithMembers returns a plan that has read the containers of the network shop: web and db, but neither of the others.
+// planWithMembers returns a plan that has read the containers of the network shop: web and db, but none of the others.
 // Its engine can list networks, but fails to inspect them.
 func planWithMembers(t *testing.T) (*Plan, *enginetest.Containers) {
 	t.Helper()
@@ -21,11 +21,11 @@ func planWithMembers(t *testing.T) (*Plan, *enginetest.Containers) {
 		enginetest.Container{Name: "web", State: "running", Network: "shop"},
 		enginetest.Container{Name: "db", State: "running", Network: "shop"},
 		enginetest.Container{Name: "guest", State: "running", Network: "other"},
+		enginetest.Container{Name: "job", State: "exited", Network: "other"},
 		enginetest.Container{Name: "unrelated", State: "running", Network: "other"},
 	)
 	mux := http.NewServeMux()
 	containers.Handle(mux)
-	mux.HandleFunc("GET /info", func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, "{}") })
 	mux.HandleFunc("GET /networks", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = fmt.Fprint(w, `[{"Id":"1","Name":"shop","Scope":"local"}, {"Id":"2","Name":"other","Scope":"local"}]`)
 	})
@@ -49,6 +49,9 @@ func planWithMembers(t *testing.T) (*Plan, *enginetest.Containers) {
 func TestStagesOfMoveDoNotReadUnrelatedContainers(t *testing.T) {
 	p, containers := planWithMembers(t)
 	p.move.Baseline.Networks = compare.Networks{}
+	if err := p.checkUnchanged(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	if err := p.follow(t.Context(), engine.NotUp); err != nil {
 		t.Fatal(err)
 	}
@@ -57,6 +60,9 @@ func TestStagesOfMoveDoNotReadUnrelatedContainers(t *testing.T) {
 	}
 	if id, err := p.presentID(t.Context()); id != "1" || err != nil {
 		t.Errorf("the network has the ID %q, %v; want 1", id, err)
+	}
+	if down := p.describeDown(t.Context()); down != "" {
+		t.Error(down)
 	}
 	if got := containers.Reads("unrelated"); got != 1 {
 		t.Errorf("the unrelated container was read %d times, want only by the plan", got)
@@ -90,5 +96,32 @@ func TestMoveSeesThatUnrelatedContainerHasStopped(t *testing.T) {
 	hasStopped := func(c engine.Container) bool { return c.Name == "guest" && !c.State.Running }
 	if !slices.ContainsFunc(p.listed, hasStopped) {
 		t.Errorf("guest still runs in %+v", p.listed)
+	}
+}
+
+func TestMoveSeesWhichOthersExistAndRun(t *testing.T) {
+	job := enginetest.Container{Name: "job", State: "running"}
+	for _, c := range []struct {
+		started []enginetest.Container
+		removed string
+		want    string
+	}{
+		{nil, "guest", "[db unrelated web]"},
+		{[]enginetest.Container{job}, "", "[db guest job unrelated web]"},
+		{[]enginetest.Container{job}, "guest", "[db job unrelated web]"},
+	} {
+		p, containers := planWithMembers(t)
+		containers.Set(c.started...)
+		containers.Remove(c.removed)
+		all, err := p.listStates(t.Context())
+		var running []string
+		for _, container := range all {
+			if container.State.Running {
+				running = append(running, container.Name)
+			}
+		}
+		if got := fmt.Sprint(running); got != c.want || err != nil {
+			t.Errorf("with %v and without %q: %s run, %v; want %s", c.started, c.removed, got, err, c.want)
+		}
 	}
 }

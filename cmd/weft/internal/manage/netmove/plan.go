@@ -52,9 +52,9 @@ type Plan struct {
 	unchanged  bool     // whether an update finds the network as it should be
 	warnings   []string // what the run could not restore
 
-	listing     engine.Listing              // the latest listing of all containers
+	listing     engine.Listing              // all containers of the host when the plan was made
 	lastSeen    map[string]engine.Container // the members' latest state during the run, by ID
-	listed      []engine.Container          // all containers of the host, as listAgain returned them then
+	listed      []engine.Container          // all containers of the host, as last listed
 	unpublished map[string]error            // why a step of weft publish has failed, by its line
 }
 
