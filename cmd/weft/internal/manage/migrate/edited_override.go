@@ -13,7 +13,6 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/plugin"
 )
