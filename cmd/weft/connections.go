@@ -66,11 +66,13 @@ older than the recording.`,
 				return err
 			}
 		}
-		var req daemon.ConnectionsRequest
-		if record {
-			req = daemon.ConnectionsRequest{Network: v.networkID, RecordFor: time.Duration(recordFor.durationValue)}
+		var list []connections.Network
+		if record { // An interrupt must not hide that the recording has begun or ended.
+			req := daemon.ConnectionsRequest{Network: v.networkID, RecordFor: time.Duration(recordFor.durationValue)}
+			list, err = p.recordedConnections(context.WithoutCancel(ctx), find, req)
+		} else {
+			list, err = p.recordedConnections(ctx, find, daemon.ConnectionsRequest{})
 		}
-		list, err := p.recordedConnections(ctx, find, req)
 		if err != nil {
 			return err
 		}

@@ -9,10 +9,12 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/testutil/enginetest"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
@@ -132,6 +134,57 @@ func TestInterruptedCommandStillSaysWhatBecameOfItsChanges(t *testing.T) {
 	} {
 		if got := withPlainInterrupt(ctx, message); got != want {
 			t.Errorf("%q: got %q, want %q", message, got, want)
+		}
+	}
+}
+
+func TestInterruptKeepsClauseThatReportsChange(t *testing.T) {
+	ctx, interrupt := context.WithCancel(t.Context())
+	interrupt()
+	for _, message := range []string{
+		"weft is upgraded, but keeps its earlier settings: query: context canceled",
+		"busy; undoing failed too: docker: context canceled",
+	} {
+		if got := withPlainInterrupt(ctx, message); got != message {
+			t.Errorf("got %q, want %q", got, message)
+		}
+	}
+}
+
+func TestInterruptAfterChangeDoesNotHideIt(t *testing.T) {
+	const id = "0123456789ab"
+	for _, c := range []struct{ command, change, want string }{
+		{"policy set " + id + " -", "closed", "policy updated"},
+		{"policy forget shop", "shop", "is forgotten"},
+		{"connections " + id + " --record 1h --json", id, id},
+	} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		defer interrupt()
+		var changed atomic.Bool
+		plugin := enginetest.Serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == admin.PathStatus {
+				_, _ = io.WriteString(w, "{}")
+				return
+			}
+			if request, _ := io.ReadAll(r.Body); strings.Contains(string(request), c.change) {
+				changed.Store(true)
+			}
+			_, _ = io.WriteString(w, `[{"id":"`+id+`"}]`)
+		}))
+		p := programWithEngine(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if changed.Load() {
+				interrupt()
+			}
+			respondWithOneContainer(w, r)
+		}))
+		var out strings.Builder
+		p.in, p.out, p.err = strings.NewReader("policy=closed\n"), &out, &out
+		code := run(ctx, strings.Fields(c.command+" --socket "+plugin), p)
+		if ctx.Err() == nil {
+			t.Errorf("weft %s was not interrupted", c.command)
+		}
+		if code != 0 || !strings.Contains(out.String(), c.want) {
+			t.Errorf("weft %s: exit code %d, %q", c.command, code, out.String())
 		}
 	}
 }

@@ -160,8 +160,8 @@ func run(ctx context.Context, args []string, p program) int {
 	return 2
 }
 
-// withPlainInterrupt replaces the clause of a message that only tells which call a signal has cancelled. The clauses
-// after it stay, because they say what became of the changes.
+// withPlainInterrupt replaces the first clause of a line if it only tells which call a signal has cancelled. The clauses
+// after it stay, and so does one such as "weft is upgraded, but ...", because they say what became of the changes.
 func withPlainInterrupt(ctx context.Context, message string) string {
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		return message
@@ -169,10 +169,9 @@ func withPlainInterrupt(ctx context.Context, message string) string {
 	var lines []string
 	for line := range strings.SplitSeq(message, "\n") {
 		clauses := strings.Split(line, "; ")
-		for i, clause := range clauses {
-			if strings.Contains(clause, ctx.Err().Error()) || strings.Contains(clause, context.Cause(ctx).Error()) {
-				clauses[i] = steps.Interrupted(ctx).Error()
-			}
+		cancelled := strings.Contains(clauses[0], ctx.Err().Error()) || strings.Contains(clauses[0], context.Cause(ctx).Error())
+		if cancelled && !strings.Contains(clauses[0], ", but ") {
+			clauses[0] = steps.Interrupted(ctx).Error()
 		}
 		lines = append(lines, strings.Join(clauses, "; "))
 	}

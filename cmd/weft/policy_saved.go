@@ -67,7 +67,7 @@ func (p program) forgetPolicy(ctx context.Context, find func() (string, error), 
 	if err := p.post(ctx, find, admin.PathPolicy, daemon.PolicyRequest{Forget: network}, &list); err != nil {
 		return err
 	}
-	names, err := p.networkNames(ctx, false)
+	names, err := p.networkNames(context.WithoutCancel(ctx), false) // An interrupt must not hide that the policy is forgotten.
 	if err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
@@ -76,6 +77,10 @@ func (p program) applyPolicy(ctx context.Context, find func() (string, error), c
 		req.Name = p.engineNetwork(ctx, n.Name).DockerName()
 	}
 	p.describeNetwork(ctx, &req)
+	if ctx.Err() != nil {
+		return steps.Interrupted(ctx)
+	}
+	ctx = context.WithoutCancel(ctx) // An interrupt must not hide that the policy has changed.
 	n, err := p.policyOf(ctx, find, req, n.ID)
 	if err != nil {
 		return err
