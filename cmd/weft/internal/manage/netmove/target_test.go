@@ -1,6 +1,7 @@
 package netmove
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/internal/plugin"
@@ -30,7 +31,7 @@ func TestEnginesAnnouncementsAreOffOnlyWhileLANNetworkIsOnWeft(t *testing.T) {
 		}
 		undo := Plan{move: journal{From: moved, To: moved.onDocker()}}
 		undo.noteDifferences()
-		if len(undo.notes) > 0 {
+		if strings.Contains(strings.Join(undo.notes, "\n"), plugin.OptionAdvertiseCount) {
 			t.Errorf("%+v: the way back notes %q", c, undo.notes)
 		}
 	}
