@@ -188,11 +188,11 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 	if err != nil {
 		return err
 	}
+	p.printNote(fmt.Sprintf("Plugin %s runs version %s (commit %s).\n\n+ weft doctor", plugin.Name, status.Version, status.Commit))
 	facts, err := p.collectFacts(ctx, func() ([]string, error) { return p.findSockets(ctx, "") })
 	if err != nil {
 		return err
 	}
-	p.printNote(fmt.Sprintf("Plugin %s runs version %s (commit %s).\n\n+ weft doctor", plugin.Name, status.Version, status.Commit))
 	report := documentOf(ctx, facts)
 	if err := report.Print(p.adviceOut()); err != nil {
 		return err
