@@ -2,6 +2,7 @@ package record
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"strconv"
 
@@ -141,9 +142,14 @@ func setFollowRouter(s *settings, v string) error {
 // asTyped is the parser for a value that another package checks.
 func asTyped(v string) (string, error) { return v, nil }
 
-// setAdvertiseCount reads the option as the engine does. The engine also refuses its wrong values.
+// setAdvertiseCount accepts the values that the engine does, so that a command can refuse others before it stops a
+// container.
 func setAdvertiseCount(s *settings, v string) error {
+	const most = 3
 	count, err := strconv.Atoi(v)
-	s.EngineSilent = err == nil && count == 0
+	if err != nil || count < 0 || count > most {
+		return fmt.Errorf("%q: not a number from 0 to %d; write 0 to turn Docker's announcements off", Clip(v), most)
+	}
+	s.EngineSilent = count == 0
 	return nil
 }

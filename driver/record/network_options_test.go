@@ -246,3 +246,13 @@ func FuzzEndpointOptions(f *testing.F) {
 		}
 	})
 }
+
+func TestCountOfEnginesAnnouncementsIsRefusedOutsideItsRange(t *testing.T) {
+	for _, value := range []string{"", "-1", "4", "off"} {
+		raw := map[string]any{"com.docker.network.generic": map[string]any{"com.docker.network.advertise_addr_nmsgs": value}}
+		_, err := ParseNetworkOptions(raw, []string{ModeBridge}, ModeBridge)
+		if err == nil || !strings.Contains(err.Error(), "write 0") {
+			t.Errorf("%q: got %v", value, err)
+		}
+	}
+}
