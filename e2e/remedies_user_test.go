@@ -83,7 +83,7 @@ func (u *siteUser) runs(script string) string {
 }
 
 // pastes types a command at a terminal, and agrees if it asks. The command must succeed.
-func (u *siteUser) pastes(command string) string {
+func (u *siteUser) pastes(command string) {
 	u.t.Helper()
 	out, err := u.project().try("sh", "-c", `echo y | SHELL=/bin/sh script -qec "stty cols 10000; $0" /dev/null`, command)
 	out = terminaltest.WithoutStatusLines(out)
@@ -91,7 +91,6 @@ func (u *siteUser) pastes(command string) string {
 		u.t.Fatalf("%s: %v\n%s", command, err, out)
 	}
 	u.t.Logf("$ %s\n%s", command, out)
-	return out
 }
 
 // asks decodes the JSON of a command whose exit code only tells whether it has found a problem.

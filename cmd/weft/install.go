@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
 // install implements `weft install`.
@@ -210,8 +211,8 @@ func (p program) printInstalled(ctx context.Context, t installTarget) error {
 	}
 	forSwarm := current["SCOPE"] == "global"
 	if !forSwarm && current[settings.EngineSource] == defaults[settings.EngineSource] { // In a swarm, doctor reports it.
-		p.printNote("\nOptional: with Docker's socket, weft knows all names of containers, but whoever controls\n" +
-			"the plugin then controls the host: " + weft + " install --docker-socket" + pluginFlag)
+		p.printNote("\nOptional: with Docker's socket, weft knows all names of containers, " + remedy.SocketRisk + ": " +
+			weft + " install --docker-socket" + pluginFlag)
 	}
 	p.printPendingRestarts(facts.Managers)
 	if note, blocked := stepBeforeNetworks(report.Findings, weft); blocked {

@@ -37,7 +37,7 @@ func (p program) showLogs(ctx context.Context, socket string, most int, follow b
 		var a daemon.LogResponse
 		switch err := admin.Post(ctx, socket, admin.PathLogs, q, &a); {
 		case ctx.Err() != nil && follow:
-			return nil //nolint:nilerr // That is how the user ends the command.
+			return nil // That is how the user ends the command.
 		case err != nil && last.Started.IsZero():
 			return err
 		case err != nil: // the plugin may be restarting
