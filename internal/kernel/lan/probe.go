@@ -51,7 +51,7 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 		return q.send()
 	}
 	for _, kind := range frames {
-		err = r.queueFor(p.Addr).sendInTurn(ctx, &queuedFrame{kind: kind, addr: p.Addr, due: p.Due, start: p.Start, send: send})
+		err = r.queueFor(p.Addr).sendInTurn(ctx, &queuedFrame{kind: kind, addr: p.Addr, due: p.Due, start: p.Start, wait: wait, send: send})
 		if err == nil && !taken {
 			holder, taken, err = q.awaitReply(ctx, wait, claim)
 		}

@@ -80,7 +80,7 @@ func (r *RateLimit) Starting(a netip.Addr, s datapath.Start) (announceNow bool) 
 	defer q.mu.Unlock()
 	start := q.expectStartLocked(a, s)
 	if s.Announce == datapath.AnnounceUnlessBusy {
-		own, atPort := q.countWithNextFrameLocked()
+		own, atPort := q.countWithNextFrameLocked(time.Now())
 		start.announcementDue = own+spareFrames <= ownLimit && atPort+spareFrames <= portLimit
 	}
 	return start.announcementDue
@@ -110,6 +110,7 @@ type queuedFrame struct {
 	addr  netip.Addr
 	due   time.Time
 	start datapath.Start // start follows a knownProbe or a lastProbe
+	wait  time.Duration  // wait is the time for a reply to a probe, before which no container starts
 	send  func() error
 	first chan struct{} // first signals that the frame has become the first of the queue
 }
@@ -126,12 +127,13 @@ func newContainerStart(s datapath.Start) *containerStart {
 	return &containerStart{at: time.Now(), engineSilent: s.EngineSilent, announcementDue: s.Announce == datapath.AnnounceAtStart}
 }
 
-// frames returns the most frames that the start adds to any second that includes this moment.
-func (s *containerStart) frames() (count int) {
-	if !s.engineSilent {
+// frames returns the most frames that the start adds to any second that includes a moment.
+func (s *containerStart) frames(moment time.Time) (count int) {
+	age := moment.Sub(s.at)
+	if !s.engineSilent && age < engineAnnounces {
 		count++ // Docker 28 and later announce the address at once, and after one and two seconds.
 	}
-	if time.Since(s.at) >= firstSecond {
+	if age >= firstSecond {
 		return count
 	}
 	count++ // The container asks for its gateway.
@@ -186,7 +188,8 @@ func (q *frameQueue) remove(f *queuedFrame) {
 
 // allowsLocked reports whether a frame may be sent now.
 func (q *frameQueue) allowsLocked(f *queuedFrame) bool {
-	own, atPort := q.countWithNextFrameLocked()
+	now := time.Now()
+	own, atPort := q.countWithNextFrameLocked(now)
 	if own > ownLimit {
 		return false
 	}
@@ -194,7 +197,8 @@ func (q *frameQueue) allowsLocked(f *queuedFrame) bool {
 	case earlyProbe:
 		return atPort <= portLimit
 	case lastProbe:
-		return atPort+newContainerStart(f.start).frames() <= portLimit
+		_, atStart := q.countWithNextFrameLocked(now.Add(f.wait))
+		return atPort <= portLimit && atStart+newContainerStart(f.start).frames(now) <= portLimit
 	case backgroundAnnouncement, backgroundProbe:
 		return atPort <= backgroundLimit && time.Since(q.lastProbed) >= quietTime
 	case urgentAnnouncement, knownProbe:
@@ -202,15 +206,20 @@ func (q *frameQueue) allowsLocked(f *queuedFrame) bool {
 	return true
 }
 
-// countWithNextFrameLocked returns the most frames in any second that includes this moment, if one more is sent now:
-// weft's own, and all at the switch port.
-func (q *frameQueue) countWithNextFrameLocked() (own, atPort int) {
+// countWithNextFrameLocked returns the most frames in any second that includes a moment, if one more is sent now:
+// weft's own, and all at the switch port. The moment is now, or a little later.
+func (q *frameQueue) countWithNextFrameLocked(moment time.Time) (own, atPort int) {
 	q.sent = slices.DeleteFunc(q.sent, func(at time.Time) bool { return time.Since(at) >= rateWindow })
 	maps.DeleteFunc(q.starts, func(_ netip.Addr, s *containerStart) bool { return time.Since(s.at) >= engineAnnounces })
-	own = len(q.sent) + 1
+	own = 1
+	for _, at := range q.sent {
+		if moment.Sub(at) < rateWindow {
+			own++
+		}
+	}
 	atPort = own
 	for _, s := range q.starts {
-		atPort += s.frames()
+		atPort += s.frames(moment)
 	}
 	return own, atPort
 }

@@ -76,7 +76,7 @@ func (p *switchPort) start(network, host int, probe datapath.Probe) time.Duratio
 func (p *switchPort) probe(a netip.Addr, probe datapath.Probe, requested time.Time) {
 	frames, wait := probeFrames(probe, ProbeInterval)
 	for _, kind := range frames {
-		f := &queuedFrame{kind: kind, addr: a, due: requested, start: probe.Start, send: p.send}
+		f := &queuedFrame{kind: kind, addr: a, due: requested, start: probe.Start, wait: wait, send: p.send}
 		if err := p.limit.queueFor(a).sendInTurn(p.t.Context(), f); err != nil {
 			p.t.Error(err)
 		}
@@ -127,8 +127,8 @@ func startOnNetworks(t *testing.T, networks int, probes []datapath.Probe) {
 		})
 	}
 	p.running.Wait()
-	if own, all := frametest.PeakPerSecond(p.own), frametest.PeakPerSecond(p.all); own > 10 || all > 15 {
-		t.Errorf("%d frames of weft's in a second, and %d in all; want at most 10 and 15", own, all)
+	if own, all := frametest.PeakPerSecond(p.own), frametest.PeakPerSecond(p.all); own > 10 || all > 14 {
+		t.Errorf("%d frames of weft's in a second, and %d in all; want at most 10 and 14", own, all)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestTwentyStartsWaitOnlyForTheFramesThatAreSent(t *testing.T) {
 		probe datapath.Probe
 		limit time.Duration
 	}{
-		"new":            {withSilentEngine(newAddress), 7 * time.Second},
+		"new":            {withSilentEngine(newAddress), 6700 * time.Millisecond},
 		"after a reboot": {withSilentEngine(afterReboot), 3 * time.Second},
 		"known":          {withSilentEngine(knownAddress), 1300 * time.Millisecond},
 	} {
