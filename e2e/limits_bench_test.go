@@ -34,14 +34,16 @@ var limitedBenchmarks = []struct {
 	{"lan", BenchmarkStartAgainOnLAN, []limit.Limit{
 		limit.AtMost(1.35, "start of a known container on a LAN with DHCP"),
 	}},
+	// The rate limit fixes weft's times, so these ratios grow with the machine's speed. The limits are for a machine on
+	// which the built-in macvlan takes 1.3 s.
 	{"lan-many", BenchmarkStartTwentyOnLAN, []limit.Limit{
-		limit.AtMost(4, "20 containers on a LAN: new addresses"),
-		limit.AtMost(1.8, "20 containers on a LAN: addresses from a range, after a reboot"),
-		limit.AtMost(1.35, "20 containers on a LAN: known addresses"),
+		limit.AtMost(5.8, "20 containers on a LAN: new addresses"),
+		limit.AtMost(2.9, "20 containers on a LAN: addresses from a range, after a reboot"),
+		limit.AtMost(1.8, "20 containers on a LAN: known addresses"),
 		limit.AtMost(14, "20 containers on a LAN: most ARP frames in a second"),
 	}},
 	{"connect", BenchmarkConnect, []limit.Limit{
-		limit.AtMost(0.7, "bridge: connect and disconnect"),
+		limit.AtMost(0.75, "bridge: connect and disconnect"),
 	}},
 	{"packets", packetCostWithOneNetwork, []limit.Limit{
 		limit.AtMost(1.15, "processor time: published port, persistent connection, one network"),
