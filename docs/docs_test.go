@@ -16,7 +16,7 @@ import (
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	for _, pattern := range []string{"../*.md", "*.md", "design/*.md", "guides/*.md", "../examples/*.md", "../.github/*.md", "../contrib/*/*.md"} {
+	for _, pattern := range []string{"../*.md", "*.md", "design/*.md", "guides/*.md", "reference/*.md", "../examples/*.md", "../.github/*.md", "../contrib/*/*.md"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

@@ -82,7 +82,7 @@ func TestDockerfileMatchesMakefileAndGoVersion(t *testing.T) {
 	if version == nil || !strings.Contains(dockerfile, "FROM golang:"+version[1]+"-bookworm ") {
 		t.Fatalf("the Dockerfile builds with another Go than that of go.mod, %v", version)
 	}
-	for _, page := range []string{"../README.md", "../CONTRIBUTING.md"} {
+	for _, page := range []string{"../README.md", "../RELEASING.md"} {
 		if !strings.Contains(read(t, page), "[Go "+version[1]+"](") {
 			t.Errorf("%s asks for another Go than that of go.mod, %s", page, version[1])
 		}

@@ -24,7 +24,7 @@ var (
 func printedRules(t *testing.T) (rules []string) {
 	t.Helper()
 	pages := []string{"../README.md"}
-	for _, pattern := range []string{"../docs/*.md", "../docs/guides/*.md"} {
+	for _, pattern := range []string{"../docs/*.md", "../docs/guides/*.md", "../docs/reference/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

@@ -12,7 +12,7 @@ normalize() (
 	dir=$(mktemp -d)
 	trap 'rm -rf "$dir"' EXIT
 	tar -x --no-same-owner -m -C "$dir"
-	parts=(config.json rootfs weft LICENSE NOTICES.txt README.md CHANGELOG.md CONTRIBUTING.md contrib docs examples)
+	parts=(config.json rootfs weft LICENSE NOTICES.txt README.md CHANGELOG.md CONTRIBUTING.md RELEASING.md contrib docs examples)
 	[ ! -d "$dir/share" ] || parts+=(share)
 	tar -c --sort=name --owner=0 --group=0 --numeric-owner --mode=u+rw,go=rX --mtime="@$1" \
 		--transform 's,^,weft-plugin/,S' -C "$dir" "${parts[@]}"

@@ -40,3 +40,4 @@ contents:
   - {src: "${FILES}/weft-plugin/README.md", dst: /usr/share/doc/weft/README.md, expand: true}
   - {src: "${FILES}/weft-plugin/CHANGELOG.md", dst: /usr/share/doc/weft/CHANGELOG.md, expand: true}
   - {src: "${FILES}/weft-plugin/CONTRIBUTING.md", dst: /usr/share/doc/weft/CONTRIBUTING.md, expand: true}
+  - {src: "${FILES}/weft-plugin/RELEASING.md", dst: /usr/share/doc/weft/RELEASING.md, expand: true}

@@ -54,7 +54,8 @@ echo >>SHA256SUMS
 files=('/usr/lib/weft/plugin/config\.json$' '/usr/lib/weft/plugin/rootfs/weft$'
 	'/usr/bin/weft$' '/usr/share/man/man8/weft\.8\.gz$' '/usr/share/man/man8/weft-status\.8\.gz$' '/usr/lib/systemd/system/weft\.service$'
 	'/usr/share/bash-completion/completions/weft$' '/usr/share/zsh/(vendor-completions|site-functions)/_weft$' '/usr/share/fish/vendor_completions.d/weft\.fish$' '/etc/default/weft$' '/usr/share/doc/weft/docs/firewall\.md$'
-	'/usr/share/doc/weft/docs/lan\.svg$' '/usr/share/doc/weft/docs/design/firewall\.md$' '/usr/share/doc/weft/docs/guides/backup\.md$' '/usr/share/doc/weft/examples/lan\.yaml$')
+	'/usr/share/doc/weft/docs/lan\.svg$' '/usr/share/doc/weft/docs/design/firewall\.md$' '/usr/share/doc/weft/docs/guides/backup\.md$' '/usr/share/doc/weft/examples/lan\.yaml$'
+	'/usr/share/doc/weft/docs/reference/codes\.md$' '/usr/share/doc/weft/RELEASING\.md$')
 has "the .deb" "$(dpkg-deb -c weft_9.8.7_amd64.deb)" "${files[@]}" '^-rwxr-xr-x root/root .*/usr/bin/weft$' '^-rw------- root/root .*/etc/default/weft$'
 has "the .deb's description" "$(dpkg-deb -f weft_9.8.7_amd64.deb)" '^Package: weft$' '^Version: 9\.8\.7$' '^Architecture: amd64$'
 has "the .rpm" "$(rpm -qlp weft-9.8.7-1.x86_64.rpm)" "${files[@]}"

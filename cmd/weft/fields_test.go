@@ -15,7 +15,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 )
 
-// docs/status.md must list exactly the fields that `weft status --json` can have.
+// docs/reference/status.md must list exactly the fields that `weft status --json` can have.
 func TestStatusJSONFieldsMatchTheDocs(t *testing.T) {
 	var doc hoststatus.Host
 	fill(t, reflect.ValueOf(&doc).Elem())
@@ -29,22 +29,22 @@ func TestStatusJSONFieldsMatchTheDocs(t *testing.T) {
 	}
 	has := map[string]bool{}
 	paths(decoded, "", has)
-	page, err := os.ReadFile("../../docs/status.md")
+	page, err := os.ReadFile("../../docs/reference/status.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	told := documented(string(page))
 	if len(has) < 80 || len(told) < 80 {
-		t.Errorf("%d fields in the document, %d in docs/status.md", len(has), len(told))
+		t.Errorf("%d fields in the document, %d in docs/reference/status.md", len(has), len(told))
 	}
 	for _, p := range slices.Sorted(maps.Keys(has)) {
 		if !told[p] {
-			t.Errorf("docs/status.md does not have %s", p)
+			t.Errorf("docs/reference/status.md does not have %s", p)
 		}
 	}
 	for _, p := range slices.Sorted(maps.Keys(told)) {
 		if !has[p] {
-			t.Errorf("docs/status.md has %s, which is in no document", p)
+			t.Errorf("docs/reference/status.md has %s, which is in no document", p)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func paths(v any, at string, all map[string]bool) {
 
 var quoted = regexp.MustCompile("`([^`]+)`")
 
-// documented returns the JSON fields that the table in docs/status.md lists. The first name in a row is a child of the
+// documented returns the JSON fields that the table in docs/reference/status.md lists. The first name in a row is a child of the
 // most recent name without a dot, and the row's other names are its siblings. The parents of a field count as
 // documented, too.
 func documented(page string) map[string]bool {

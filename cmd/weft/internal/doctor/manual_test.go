@@ -1,6 +1,7 @@
 package doctor_test
 
 import (
+	"flag"
 	"fmt"
 	"net/netip"
 	"os"
@@ -16,6 +17,8 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
+var update = flag.Bool("update", false, "write the table of codes in docs/reference/codes.md instead of comparing with it")
+
 // commandsPage returns the page of the manual that describes weft doctor.
 func commandsPage(t *testing.T) string {
 	t.Helper()
@@ -26,17 +29,33 @@ func commandsPage(t *testing.T) string {
 	return string(text)
 }
 
-// commands.md must list every kind of finding, with the same text as the program.
+// The last table of codes.md is generated from the kinds of findings. The text above it is written by hand.
 func TestManualListsEveryFindingCode(t *testing.T) {
-	_, table, _ := strings.Cut(commandsPage(t), "| what is wrong |\n")
-	for _, k := range health.Kinds() {
-		row := fmt.Sprintf("\n| `%s` | %s | %s |\n", k.Code, k.Severity, k.Title)
-		if !strings.Contains(table, row) {
-			t.Errorf("commands.md lacks%s", row)
-		}
+	const (
+		path   = "../../../../docs/reference/codes.md"
+		header = "| code | severity | what is wrong |\n|---|---|---|\n"
+	)
+	page, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
 	}
-	if rows := strings.Count(table, "\n| `"); rows != len(health.Kinds()) {
-		t.Errorf("commands.md has %d codes, and the program %d", rows, len(health.Kinds()))
+	above, _, found := strings.Cut(string(page), header)
+	if !found {
+		t.Fatalf("docs/reference/codes.md has no table that begins with\n%s", header)
+	}
+	var want strings.Builder
+	want.WriteString(above + header)
+	for _, k := range health.Kinds() {
+		fmt.Fprintf(&want, "| `%s` | %s | %s |\n", k.Code, k.Severity, k.Title)
+	}
+	if string(page) == want.String() {
+		return
+	}
+	if !*update {
+		t.Fatalf("docs/reference/codes.md is outdated; run go test ./cmd/weft/internal/doctor -run %s -update", t.Name())
+	}
+	if err := os.WriteFile(path, []byte(want.String()), 0o644); err != nil {
+		t.Fatal(err)
 	}
 }
 

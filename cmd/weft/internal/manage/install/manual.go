@@ -97,7 +97,7 @@ func readManual(bundle string) (map[string][]byte, error) {
 	}
 	parts := []string{"docs", "examples"}
 	// These parts are optional: the bundle of the Dockerfile lacks share, for example.
-	for _, part := range []string{"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "contrib", "share"} {
+	for _, part := range []string{"README.md", "CHANGELOG.md", "CONTRIBUTING.md", "RELEASING.md", "contrib", "share"} {
 		if exists(filepath.Join(bundle, part)) {
 			parts = append(parts, part)
 		}
