@@ -174,7 +174,7 @@ func (d *Driver) warnNamelessLocked(n *network, e *endpoint) {
 	d.mu.Unlock()
 	if offersPorts && d.names == nil && e.requester == "" && e.nameLocked() == "" {
 		d.log.WithField("endpoint", e.rec.ID).Warn("the container's name is unknown, so it gets no remembered ports of `weft publish`; " +
-			"it needs Docker's socket: docs/install.md")
+			"it needs Docker's socket: docs/plugin.md")
 	}
 }
 

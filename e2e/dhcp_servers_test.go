@@ -18,7 +18,7 @@ import (
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
 
-// dhcpSetup is a row of the table of servers in docs/addresses.md.
+// dhcpSetup is a row of the table of servers in docs/install.md.
 type dhcpSetup struct {
 	name  string
 	start func(*testing.T, *harness.LAN) []*dhcptest.Server

@@ -120,7 +120,7 @@ func TestDoctorTakesIdentityBackAfterDiskMoved(t *testing.T) {
 func TestIdentityFileBringsRouterReservationToNewHost(t *testing.T) {
 	harness.OnlyNightly(t, "a new host with only the identity of the old one")
 	t.Parallel()
-	const page, fixed = "../docs/install.md", "198.51.100.170"
+	const page, fixed = backupGuide, "198.51.100.170"
 	named := harness.Suite.Version.Major >= 29 // Earlier engines send no names, so the file has only the DUID.
 	s := newHomeServer(t, raspberryPi)
 	s.deploy(t)
@@ -140,7 +140,7 @@ func TestIdentityFileBringsRouterReservationToNewHost(t *testing.T) {
 		wanted = "198.51.100.171"
 	}
 	s.Run(t, "db", "--network", "lan", "--ip", wanted)
-	adopted := runScript(t, s.Engine, harness.CodeBlock(t, page, "weft identity adopt"))
+	adopted := runScript(t, s.Engine, harness.CodeBlock(t, page, "adopt weft-identity.json"))
 	runScript(t, s.Engine, "weft set --restart")
 	s.follow(t, adopted, `docker restart .*`, "")
 	s.checkAddress(t, "pihole", reservedAtRouter)

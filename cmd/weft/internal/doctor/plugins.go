@@ -80,7 +80,7 @@ func adviseOnDamagedStore(finding health.Finding, p Plugin) health.Finding {
 		return finding.Doing("%s", commands)
 	}
 	return finding.Doing("restore the file from a backup; or %s, which cannot bring back reservations and changes by weft's commands: "+
-		"docs/install.md, Lost records", commands)
+		"docs/troubleshooting.md, Lost records", commands)
 }
 
 // installed returns the names that an unresponsive plugin may have in the engine. If its socket does not identify

@@ -56,12 +56,12 @@ func pluginKinds() map[Code]Kind {
 		SettingWrong: {
 			Severity: Warning, Title: "a setting is wrong",
 			Follows: "the plugin works, but not as the setting was meant",
-			Do:      "correct it with weft set KEY=VALUE: docs/install.md, Settings",
+			Do:      "correct it with weft set KEY=VALUE: docs/plugin.md, Settings",
 		},
 		NamesUnserved: {
 			Severity: Warning, Title: "weft's DNS finds no containers",
 			Follows: "the host and other hosts do not find the network's containers by name",
-			Do:      "run weft install --docker-socket, " + remedy.SocketRisk + ": docs/install.md, Docker's socket",
+			Do:      "run weft install --docker-socket, " + remedy.SocketRisk + ": docs/plugin.md, Docker's socket",
 		},
 		ResolversOutdated: {
 			Severity: Warning, Title: "weft's DNS asks other servers than the host does",
