@@ -143,15 +143,15 @@ func (s *bystanderSite) install(bundle string) {
 func (s *bystanderSite) startExamples() {
 	t := s.t
 	t.Helper()
-	readme := func(with string) string { return harness.CodeBlock(t, "../README.md", with) }
-	s.host.Must(t, readme("--lan"))
+	s.host.Must(t, harness.CodeBlock(t, readmePage, "--lan"))
 	s.observer.Label("container", s.endpoint("web", "MacAddress"), s.endpoint("web", "IPAddress"))
 	s.observer.Label("host sub-interface", s.host.Eventually(t, `ip -oneline address | grep -oP 'wfs\w+ +inet \K169[0-9.]+(?=/32)'`))
 
-	token, _, _ := strings.Cut(s.host.Must(t, readme("weft cluster token")), "\n")
-	join, ping := cutLastCommand(readme("weft cluster join"))
-	s.peer.Must(t, strings.Replace(join, "TOKEN", token, 1))
-	s.peer.Eventually(t, ping)
+	token, _, _ := strings.Cut(s.host.Must(t, twoHostsCommand(t, "weft cluster token")), "\n")
+	create := twoHostsCommand(t, "weft network create blue")
+	s.host.Must(t, create+"\n"+startDBOnBlue)
+	s.peer.Must(t, strings.Replace(twoHostsCommand(t, "weft cluster join"), "TOKEN", token, 1)+"\n"+create)
+	s.peer.Eventually(t, pingDBOnBlue)
 	s.peer.Must(t, "docker run -d --name client --network blue nginx")
 
 	project, err := os.ReadFile("../examples/compose.yaml")

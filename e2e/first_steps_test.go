@@ -19,6 +19,7 @@ import (
 const (
 	readmePage  = "../README.md"
 	tourPage    = "../docs/getting-started.md"
+	installPage = "../docs/install.md"
 	welcomePage = "Welcome to nginx!"
 	shopProject = `services:
   web: {image: nginx, ports: ["8081:80"]}
@@ -30,7 +31,7 @@ const (
 func needsClone(block string) bool { return strings.HasPrefix(block, "sudo make ") }
 
 // TestReadmeCommandsAreTested checks that .ci/run types the README's commands for a clone, in their order.
-// TestGettingStartedCommandsWork and TestReadmeLeadsFromRegistryToSwarmService run the other blocks.
+// TestGettingStartedCommandsWork runs the other blocks.
 func TestReadmeCommandsAreTested(t *testing.T) {
 	t.Parallel()
 	script, err := os.ReadFile("../.ci/run")
@@ -58,11 +59,9 @@ func TestGettingStartedCommandsWork(t *testing.T) {
 	t.Parallel()
 	r := followReadmeAndTour(t)
 
-	runScript(t, r.one, "cd first\n"+r.next("docker compose down"))
-	removeOverlay := r.next("docker network rm blue")
-	runScript(t, r.one, removeOverlay)
-	_, onSecondHost := cutLastCommand(removeOverlay)
-	runScript(t, r.two, onSecondHost+"; weft uninstall --all")
+	runScript(t, r.one, "cd first\ndocker compose down")
+	runScript(t, r.one, "docker rm -f db\ndocker network rm blue")
+	runScript(t, r.two, "docker network rm blue; weft uninstall --all")
 	r.types("weft uninstall", r.one)
 	for _, e := range []*harness.Engine{r.one, r.two} {
 		if left := e.Must(t, "plugin", "ls", "-q"); left != "" {
@@ -72,29 +71,31 @@ func TestGettingStartedCommandsWork(t *testing.T) {
 	r.wantNoBlockLeft()
 }
 
-// followReadmeAndTour types the README's blocks that need neither a clone nor a registry, and then the tour up to its
-// clean-up. It returns the reader of the tour.
+// followReadmeAndTour types the README's blocks that need no clone, connects the hosts as the guide to two hosts does,
+// and then types the tour up to its clean-up. It returns the reader of the tour.
 func followReadmeAndTour(t *testing.T) *pageReader {
 	t.Helper()
 	r := newPageReader(t, tourPage)
-	r.types("weft install", r.one, r.two) // The hosts have no clone, so the tour's bundle replaces make install.
+	install := harness.CodeBlock(t, installPage, "weft-plugin/weft install") // The hosts have no clone for make install.
+	runScript(t, r.one, install)
+	runScript(t, r.two, install)
 	r.installsCompose()
 
 	readme := &pageReader{t: t, one: r.one, two: r.two, router: r.router, blocks: commandBlocks(t, readmePage)}
-	readme.blocks = slices.DeleteFunc(readme.blocks, func(block string) bool { return needsClone(block) || needsRegistry(block) })
+	readme.blocks = slices.DeleteFunc(readme.blocks, needsClone)
 	readme.types("--lan", r.one)
 	readme.wantPageOnLAN(r.one.PlaceOf(t, "web", "lan").IPAddress)
 	readme.requestsPageByName()
 	readme.runsReadmeProject()
-	readme.connectsReadmeHosts()
+	readme.connectsHosts()
 	readme.wantNoBlockLeft()
 	wantOnlyAnnouncedWarning(t, readmePage, r.one, r.two)
 
-	listed := r.types("--lan", r.one)
-	address := r.one.PlaceOf(t, "demo", "lan").IPAddress
+	listed := r.types("weft ps", r.one)
+	address := r.one.PlaceOf(t, "web", "lan").IPAddress
 	r.wantText(listed, address)
 	r.wantPageOnLAN(address)
-	r.wantText(r.types("weft explain", r.one), "host reaches demo:80")
+	r.wantText(r.types("weft explain", r.one), "host reaches web:80")
 
 	r.types("weft set METRICS", r.one)
 	r.wantText(r.one.Net(t, "curl", "-fsS", "--noproxy", "*", "http://localhost:9793"), "<title>")
@@ -114,7 +115,6 @@ type pageReader struct {
 	one, two *harness.Engine
 	router   *harness.Dnsmasq
 	blocks   []string // the command blocks that have not been run
-	token    string   // the value of the page's TOKEN
 }
 
 func newPageReader(t *testing.T, page string) *pageReader {
@@ -179,8 +179,7 @@ func (r *pageReader) wantNoBlockLeft() {
 // types runs the next block on each host, and returns the last one's output. --yes stands for the answer at a terminal.
 func (r *pageReader) types(with string, hosts ...*harness.Engine) (out string) {
 	r.t.Helper()
-	values := strings.NewReplacer("TOKEN", r.token, "weft migrate", "weft migrate --yes")
-	block := values.Replace(r.next(with))
+	block := strings.ReplaceAll(r.next(with), "weft migrate", "weft migrate --yes")
 	for _, e := range hosts {
 		out = runScript(r.t, e, block)
 	}
@@ -197,8 +196,14 @@ func cutLastCommand(block string) (before, last string) {
 // spread in the background, and a test types faster than a reader.
 func (r *pageReader) typesAndRetries(with string, e *harness.Engine, want string) {
 	r.t.Helper()
-	setup, check := cutLastCommand(strings.ReplaceAll(r.next(with), "TOKEN", r.token))
+	setup, check := cutLastCommand(r.next(with))
 	runScript(r.t, e, setup)
+	r.retries(e, check, want)
+}
+
+// retries repeats a command until it prints a text.
+func (r *pageReader) retries(e *harness.Engine, check, want string) {
+	r.t.Helper()
 	waittest.For(r.t, check+" prints "+want, func() error {
 		if out := runScript(r.t, e, check+" 2>&1 || true"); !strings.Contains(out, want) {
 			return errors.New(out)
@@ -260,19 +265,34 @@ func (r *pageReader) runsReadmeProject() {
 	})
 }
 
-// connectsReadmeHosts types the README's blocks for two hosts.
-func (r *pageReader) connectsReadmeHosts() {
+// These commands start a container on the network of the guide to two hosts, and reach it by name from the other host.
+const (
+	startDBOnBlue = "docker run -d --name db --network blue nginx"
+	pingDBOnBlue  = "docker run --rm --network blue --dns 10.168.128.1 busybox ping -c 3 db"
+)
+
+// twoHostsCommand returns a command of the guide to two hosts, for a root shell.
+func twoHostsCommand(t *testing.T, with string) string {
+	t.Helper()
+	return strings.TrimPrefix(strings.TrimSpace(harness.CodeBlock(t, twoHostsGuide, with)), "sudo ")
+}
+
+// connectsHosts joins the hosts and creates their network with the commands of the guide to two hosts.
+func (r *pageReader) connectsHosts() {
 	t := r.t
 	t.Helper()
 	r.grantsSocketIfNeeded()
-	r.token, _, _ = strings.Cut(r.types("weft cluster token", r.one), "\n")
+	token, _, _ := strings.Cut(runScript(t, r.one, twoHostsCommand(t, "weft cluster token")), "\n")
+	create := twoHostsCommand(t, "weft network create blue")
+	runScript(t, r.one, create+"\n"+startDBOnBlue)
 	address := r.one.PlaceOf(t, "db", "blue").IPAddress
-	r.typesAndRetries("weft cluster join", r.two, "bytes from "+address)
+	runScript(t, r.two, strings.Replace(twoHostsCommand(t, "weft cluster join"), "TOKEN", token, 1)+"\n"+create)
+	r.retries(r.two, pingDBOnBlue, "bytes from "+address)
 	r.wantText(runScript(t, r.two, "weft cluster ps"), "db    host1  blue     "+address)
 	r.examinesRemoteName(address)
 }
 
-// grantsSocketIfNeeded does what the page says for Docker before 29, where names are refused without the socket.
+// grantsSocketIfNeeded does what the guide says for Docker before 29, where names are refused without the socket.
 func (r *pageReader) grantsSocketIfNeeded() {
 	r.t.Helper()
 	if harness.Suite.Version.Major >= 29 {

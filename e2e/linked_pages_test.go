@@ -32,12 +32,15 @@ func TestPagesWorkInTheOrderOfTheirLinks(t *testing.T) {
 			macvlan.followsStepsForProjectNetwork()
 			macvlan.switchesToDHCP(r.router, false)
 		},
-		twoHostsGuide: func() { followTwoHostsGuideAfterReadme(t, hosts) },
+		twoHostsGuide: func() { followRestOfTwoHostsGuide(t, hosts) },
 		vpnGuide:      func() { newVPNReader(t, r.one).followsGuide() },
 		lockDownGuide: func() { newLockDownReader(t, hosts).followsGuide() },
 		backupGuide:   func() { backUpRunningHost(t, r.one) },
 	}
 	for _, guide := range guidesLinkedFromReadme(t) {
+		if slices.Contains(guidesWithOwnHosts, filepath.Base(guide)) {
+			continue
+		}
 		follow, ok := steps[guide]
 		if !ok {
 			t.Fatalf("the README links to %s, which this test does not follow", guide)
@@ -50,12 +53,15 @@ func TestPagesWorkInTheOrderOfTheirLinks(t *testing.T) {
 		t.Errorf("the README does not link to %s", guide)
 	}
 
-	for _, container := range []string{"web", "app", "demo", "wiki", "photos"} {
+	for _, container := range []string{"web", "app", "wiki", "photos"} {
 		r.wantPageOnLAN(r.one.PlaceOf(t, container, "lan").IPAddress)
 	}
 	wantNoWarningOfDoctor(t, hosts...)
 	hosts.End(t)
 }
+
+// guidesWithOwnHosts set hosts up anew or switch one off, so only their own tests follow them.
+var guidesWithOwnHosts = []string{"script.md", "move-service.md"}
 
 var guideLink = regexp.MustCompile(`\]\((docs/guides/[^)#]+)`)
 
@@ -75,8 +81,8 @@ func guidesLinkedFromReadme(t *testing.T) (guides []string) {
 	return guides
 }
 
-// followTwoHostsGuideAfterReadme skips ahead, as the guide tells a reader whose hosts are already connected.
-func followTwoHostsGuideAfterReadme(t *testing.T, hosts harness.Members) {
+// followRestOfTwoHostsGuide skips the steps that followReadmeAndTour has taken to connect the hosts.
+func followRestOfTwoHostsGuide(t *testing.T, hosts harness.Members) {
 	t.Helper()
 	r := newTwoHostsReader(t, hosts)
 	for _, skipped := range []string{"--docker-socket", "UNDERLAY", "cluster token", "cluster join", "--overlay"} {

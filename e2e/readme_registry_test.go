@@ -11,11 +11,7 @@ import (
 	"github.com/weftnet/weft/internal/release"
 )
 
-// needsRegistry reports whether a block of the README installs a plugin from a registry, or uses the swarm's plugin.
-func needsRegistry(block string) bool {
-	return strings.Contains(block, "REGISTRY") || strings.Contains(block, "weft-swarm")
-}
-
+// TestReadmeLeadsFromRegistryToSwarmService follows the README's links to the pages about a registry and a swarm.
 func TestReadmeLeadsFromRegistryToSwarmService(t *testing.T) {
 	t.Parallel()
 	hosts, _ := newReaderHosts(t, 1)
@@ -26,15 +22,15 @@ func TestReadmeLeadsFromRegistryToSwarmService(t *testing.T) {
 	image := e.Must(t, "image", "inspect", "-f", "{{.ID}}", "nginx")
 	service := "--no-resolve-image --stop-signal KILL " + image
 	if netdev.CheckEgressRewrite() != nil {
-		service = "--endpoint-mode dnsrr " + service // as the README says for older kernels
+		service = "--endpoint-mode dnsrr " + service // as the manual says for older kernels
 	}
 	local := strings.NewReplacer("REGISTRY", registry, "/var/run/docker.sock", e.Socket(), "nginx", service)
-	r := &pageReader{t: t, one: e}
-	for _, block := range commandBlocks(t, readmePage) {
-		if needsRegistry(block) {
-			r.blocks = append(r.blocks, local.Replace(block))
-		}
-	}
+	const swarmManual = "../docs/swarm.md"
+	r := &pageReader{t: t, one: e, blocks: []string{
+		local.Replace(harness.CodeBlock(t, installPage, "docker plugin install")),
+		local.Replace(harness.CodeBlock(t, swarmManual, "--alias weft-swarm")),
+		local.Replace(harness.CodeBlock(t, swarmManual, "--name hello")),
+	}}
 
 	r.types("--alias weft ", e)
 	r.wantText(runScript(t, e, installHost{e}.busEnv()+" weft install"), "already installed")
