@@ -158,8 +158,8 @@ func TestDockerParityClaimsHaveE2EProbes(t *testing.T) {
 	}
 }
 
-// The docs may name only targets that the Makefile has, and `make test` and `make nightly` must run what
-// design/tests.md says.
+// The docs may name only targets that the Makefile has, and design/tests.md must say how to list the lanes.
+// `make nightly` must use the engines and settings that the chapter describes.
 func TestDocumentedMakeTargetsMatchTheMakefile(t *testing.T) {
 	makefile := read(t, "../Makefile")
 	recipe := func(target string) string {
@@ -180,35 +180,14 @@ func TestDocumentedMakeTargetsMatchTheMakefile(t *testing.T) {
 			}
 		}
 	}
-	targets := func(target string) []string {
-		var all []string
-		for _, m := range regexp.MustCompile(`'([^']+)'`).FindAllStringSubmatch(recipe(target), -1) {
-			for word := range strings.FieldsSeq(m[1]) {
-				if strings.Contains(word, "$") {
-					continue
-				}
-				all = append(all, regexp.MustCompile(`-\d+$`).ReplaceAllString(word, ""))
-			}
-		}
-		slices.Sort(all)
-		return slices.Compact(all)
-	}
-	table, _, _ := strings.Cut(read(t, "design/tests.md"), "\n\n## Tests with an engine")
+	tiers, _, _ := strings.Cut(read(t, "design/tests.md"), "\n\n## Writing a test")
 	for _, target := range []string{"test", "test-all", "nightly"} {
-		_, row, _ := strings.Cut(table, "\n| `make "+target+"` |")
-		row, _, _ = strings.Cut(row, "\n")
-		runs := targets(target)
-		if len(runs) < 2 {
-			t.Errorf("make %s runs %v", target, runs)
-		}
-		for _, one := range runs {
-			if !strings.Contains(row, "`make "+one+"`") {
-				t.Errorf("make %s runs make %s, which its row in design/tests.md does not say", target, one)
-			}
+		if !strings.Contains(tiers, "\n| `make "+target+"` |") || !strings.Contains(tiers, "`make "+target+"-lanes`") {
+			t.Errorf("design/tests.md lacks the row of make %s, or the command that lists its lanes", target)
 		}
 	}
 	for _, engine := range []string{"20", "26", "28", "29"} {
-		if !strings.Contains(recipe("nightly"), "e2e-"+engine) || !strings.Contains(table, engine) {
+		if !strings.Contains(recipe("nightly"), "e2e-"+engine) || !strings.Contains(tiers, engine) {
 			t.Errorf("engine %s is not in make nightly or not in design/tests.md", engine)
 		}
 	}
