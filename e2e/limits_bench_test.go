@@ -18,7 +18,7 @@ var (
 )
 
 // limitedBenchmarks has the figures that make bench checks, with their limits for Docker 29. Each is a size, or a ratio
-// in the same run, to the built-in driver unless it names a release. docs/performance.md lists them too.
+// in the same run, to the built-in driver unless it names a release. docs/performance.md has the main figures.
 var limitedBenchmarks = []struct {
 	name   string
 	run    func(*testing.B)
