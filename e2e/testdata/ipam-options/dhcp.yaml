@@ -1,4 +1,4 @@
-# examples/dhcp.yaml with the network in the file, as docs/addresses.md shows it.
+# examples/dhcp.yaml with the network in the file, as docs/dhcp.md shows it.
 # Needs Compose 5.5.1 or later, or Compose 1.
 services:
   web:

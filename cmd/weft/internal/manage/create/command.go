@@ -334,7 +334,7 @@ func (c Command) report(n network, lines ...string) error {
 	if n.servesNames() {
 		lines = append(lines, fmt.Sprintf("With --dns %s, containers find each other by name, on the hosts that created the network with dns=true.", n.gateway))
 		if !c.HasNames {
-			lines = append(lines, "Aliases and Compose's service names need Docker's socket: see docs/clusters.md.")
+			lines = append(lines, "Aliases and Compose's service names need Docker's socket: see docs/names.md.")
 		}
 		if c.HasUFW && n.options["egress_allow"] == "" { // With egress_allow, queries arrive at another port.
 			lines = append(lines, "ufw must let them ask: ufw allow in on "+datapath.BridgePrefix+"+ to any port 53")
