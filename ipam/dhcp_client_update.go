@@ -170,6 +170,8 @@ const updateLeaseTime = 8 * time.Second
 // address was leased. It does not wait for the server: it makes the lease due, and the renewal carries the name.
 // Nothing else about the client changes. lan is the link of the network's LAN. An address server learns the name in the
 // same way.
+//
+// The client stays the same even with client_id=name, because another identifier would get another address.
 func (i *IPAM) SetContainerName(ctx context.Context, lan string, prefix netip.Prefix, a netip.Addr, name string) error {
 	if s := i.PrefetchPool(prefix, a); s != nil && allocation.TenantOfScope(lan) == "" {
 		return s.Name(ctx, a, name)

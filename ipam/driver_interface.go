@@ -51,6 +51,8 @@ type lanNetworks interface {
 	LinkToLAN(ctx context.Context, link string, in netip.Addr) string
 	// PoolUsers counts the networks that are known to have the subnet from this IPAM, and whose driver checks
 	// [IPAM.LeasePending] for each new endpoint.
+	//
+	// A swarm's networks do not count, because they can outlive their pools.
 	PoolUsers(tenant string, subnet netip.Prefix) int
 	// AcceptsPlaceholder reports whether the networks with an IPv6 subnet accept an address outside it for a container
 	// without a DHCPv6 lease.

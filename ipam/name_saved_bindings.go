@@ -46,6 +46,8 @@ func (i *IPAM) KeepTime(lan string, subnet netip.Prefix) (time.Duration, bool) {
 
 // saveBindings saves the addresses of names whose network is being removed, or whose address a container with a
 // generated name borrows. keep is the value of the network's option keep. A failure is only logged.
+//
+// Addresses that were requested by number are not saved: their containers request them again.
 func (i *IPAM) saveBindings(ctx context.Context, p *pool, bindings []allocator.Binding, keep time.Duration) {
 	now := i.now().UTC()
 	var list []savedbindings.Entry

@@ -15,6 +15,12 @@ import (
 //
 // record is called only after the DHCPACK, so that no crash leaves a record of an address that may be another device's.
 //
+// A failover pair of ISC dhcpd divides the free addresses, and the server that answers a client offers only its own.
+// The partner grants the address, and the first server acknowledges it when the request is repeated.
+//
+// This does not help with udhcpd, which offers a MAC address its last address even after a release. Only a DHCPDECLINE
+// ends that, which after a mistyped --ip would cost the container its address.
+//
 // Upstream: seen on Kea 2.6.3 (not 2.2.0), and dnsmasq 2.90.
 func (x *exchange) requestDespiteOffer(ctx context.Context, s Identity, a netip.Addr, offerErr error, record func(Lease) error) (Lease, error) {
 	refusal, ok := errors.AsType[*refusalError](offerErr)

@@ -47,6 +47,8 @@ func (x *exchange) chooseSenders(s Identity) []sender {
 
 // withChaddr returns a probe with the MAC address of the host. It keeps its client identifier and has no name, so that
 // servers leave the host's lease as it is.
+//
+// A probe never names that address first, because a server that ignores client identifiers takes it for the host.
 func (s Identity) withChaddr(mac [6]byte) Identity {
 	s.ClientID = (&v4{identity: s}).clientID()
 	s.ByMAC = false

@@ -89,6 +89,8 @@ func dial(link string, s Identity, six bool) (_ *socket, err error) {
 
 // acceptMAC lets the network card accept frames to the client's own MAC address: servers that ignore the broadcast flag
 // send their replies to it.
+//
+// A bridge is promiscuous meanwhile, which the kernel logs.
 func acceptMAC(fd, index int, mac [6]byte) error {
 	m := unix.PacketMreq{Ifindex: int32(index), Type: unix.PACKET_MR_UNICAST, Alen: uint16(len(mac))}
 	copy(m.Address[:], mac[:])
@@ -99,6 +101,9 @@ func acceptMAC(fd, index int, mac [6]byte) error {
 }
 
 // linkLocal returns the source address for DHCPv6 messages (RFC 8415, 13.1).
+//
+// Replies go to that address too. A host without a DHCPv6 client answers them with "port unreachable", which dnsmasq,
+// ISC dhcpd and Kea ignore.
 func linkLocal(index int) (netip.Addr, error) {
 	list, err := (&net.Interface{Index: index}).Addrs()
 	if err != nil {

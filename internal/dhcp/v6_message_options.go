@@ -165,6 +165,9 @@ func (d *v6) rank(a netip.Addr, lifetime time.Duration) int {
 }
 
 // readAddresses sets a lease from the best address of an IA.
+//
+// The preferred lifetime has no other effect, because the engine configures the address and takes no lifetimes from a
+// plugin.
 func (d *v6) readAddresses(l *Lease, ia *dhcpv6.OptIANA, bits int) {
 	for _, x := range ia.Options.Addresses() {
 		a, ok := netip.AddrFromSlice(x.IPv6Addr)

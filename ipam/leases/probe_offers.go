@@ -12,6 +12,9 @@ import (
 // weft learns the subnet and router of a LAN from an offer that it never accepts. udhcpd holds that offer like a lease.
 // A container that asks for the same address would be offered another one, and from then on nothing else. So weft turns
 // the offer down before such a request. In all other cases the offer just expires, and the server gets no message.
+//
+// The plugin cannot turn the offer down after a restart, behind DHCP snooping, or if `weft network create --lan` has
+// requested the offer itself.
 
 // offerHeld is how long a server is assumed to hold an offer. udhcpd's default is one minute.
 const offerHeld = 2 * time.Minute

@@ -152,6 +152,9 @@ func (t *Table) acquireRefused(ctx context.Context, client dhcp.Identity, had dh
 // extend extends a lease. If the lease has expired, was refused or was lost by the server, it requests the same address
 // as a new lease. As long as the server that granted a lease replies, no other server can replace it before T2 (RFC
 // 2131, 4.4.5), because anybody on the LAN may reply.
+//
+// If a server has lost a lease, ISC dhcpd grants the address if it is free. Kea and dnsmasq do not answer unless they
+// are authoritative; then Kea refuses and dnsmasq grants.
 func (t *Table) extend(ctx context.Context, l *Lease) (dhcp.Lease, error) {
 	t.Lock()
 	had, client, again := l.Lease, l.Identity, l.lostByServer || l.refused

@@ -111,6 +111,9 @@ func (s start) afterRefusal(asked Step) Step {
 }
 
 // afterSilence releases nothing to make room, because a full server looks like one that is away.
+//
+// systemd-networkd does not answer a client that has a reservation and a lease of another address. That looks like an
+// outage too, so the container starts with its idle lease.
 func (s start) afterSilence(asked Step) Step {
 	if step, ok := s.withoutServer(); ok {
 		return step

@@ -106,6 +106,9 @@ func (c survey) answers(id string) bool {
 
 // isLastHost reports whether this host owns all blocks, and no host is left that could know better: the others that had
 // the network have left the cluster, or were removed from it.
+//
+// Such a host has nobody to compare its map with, and so trusts its record. The record may be from a backup, so the
+// host's endpoints have the oldest timestamp until it gets another host's map, or its plugin restarts.
 func (c survey) isLastHost(m blocks.Map, self string) bool {
 	allAnswered := len(c.missing) == 0 && c.unreachable == "" && c.refused == ""
 	return allAnswered && len(c.members) == 0 && len(c.lost) == 0 && sole(m, self)

@@ -36,6 +36,9 @@ type Labeler func(ctx context.Context, subnet netip.Prefix, a netip.Addr, endpoi
 // Bind records the new user of an address, and returns its labels. It waits for the server unless the record already has
 // the answer, or the plugin has just started. Without an answer, it returns no labels and no refusal: the outcome is
 // applied later, through Client.Label. The last argument is ignored.
+//
+// Restarts have no rule of their own: before Docker 29, their requests equal those of new containers. Waiting costs
+// little, because a port passes nothing without its labels.
 func (p *Pool) Bind(ctx context.Context, a netip.Addr, u Use, _ bool) (map[string]string, error) {
 	defer p.Changed()
 	wait := false

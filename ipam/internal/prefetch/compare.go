@@ -53,6 +53,9 @@ func (c *Client) Unreleased() (list []string) {
 
 // compareLocked fetches the server's list of this host's addresses, finds the addresses that only the server or only this
 // host knows (orphans), and allocates the addresses that are missing; callLock is held.
+//
+// An unlisted address keeps its labels until it is taken and bound again, or its container stops: one wrong list must
+// not cut off running containers.
 func (p *Pool) compareLocked(ctx context.Context) error {
 	response, err := p.callServerLocked(ctx, ipamapi.List, ipamapi.Request{})
 	if err != nil {

@@ -7,6 +7,8 @@
 // All that changes in a Pool is one value with one owner; see stateOwner. Two locks guard no data, but put the calls
 // to a server in order: server.joining, and then Pool.callLock. No other lock is held during a call.
 //
+// With one lock for both, a slow network would hold up the containers of all others.
+//
 // Entry points: [Client.Load], [Client.Join], [Client.Serve], [Client.Run].
 package prefetch
 
@@ -107,6 +109,9 @@ func (c *Client) all() []*Pool {
 
 // Join requests a network from a server, and returns a Pool for it. If no address pool uses that Pool, the caller calls
 // Abandon.
+//
+// The server knows hosts, not Docker's networks, so pending releases are tried first. A release that fails holds up
+// only its own network, because the server may still be carrying it out.
 func (c *Client) Join(ctx context.Context, url string, q ipamapi.Request) (*Pool, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.CallTime)
 	defer cancel()

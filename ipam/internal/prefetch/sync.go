@@ -189,6 +189,8 @@ func (p *Pool) neededLocked(al *allocator.Allocator, a netip.Addr) bool {
 // unused returns the addresses that need not stay on this host: the free ones in ascending order, and
 // those that are bound to a name, the last released first and those of generated names last. spare is how many of each
 // the Pool should have.
+//
+// Keeping more than spare bound addresses would hoard one for each name that the engine makes up.
 func (p *Pool) unused() (free, bound []netip.Addr, spare int) {
 	p.inPool(func(al *allocator.Allocator, n int) {
 		var generated []netip.Addr

@@ -78,6 +78,8 @@ func (f *Facts) ReadUnpinned(ctx context.Context) (err error) {
 }
 
 // checkUnpinnedAddresses returns one finding for all containers, because one command pins them all.
+//
+// The finding is only a warning, so that scripts are not affected.
 func checkUnpinnedAddresses(f Facts) []health.Finding {
 	if !slices.ContainsFunc(f.Plugins, f.hasUnpinned) {
 		return nil

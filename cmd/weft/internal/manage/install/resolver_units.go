@@ -23,6 +23,10 @@ var (
 
 // ResolverUnits are the units of systemd that give weft's plugins a copy of /etc/resolv.conf whenever it changes.
 // Without systemd, there are no steps.
+//
+// A change is lost if it comes between the copy and the service's end, or while the plugin starts. If the file is a
+// link, systemd also stops watching a target that was missing for longer than the service's wait. weft doctor reports
+// an outdated copy.
 type ResolverUnits struct {
 	Root   string // Root replaces "/" in tests.
 	Ignore bool   // Ignore is for rootless Docker, which has a resolv.conf of its own.
