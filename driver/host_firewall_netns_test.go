@@ -50,7 +50,7 @@ func TestFirewalldDecidesWithHostFirewall(t *testing.T) {
 	w.wantReached("the policy rejects, routed", false, w.in...)
 	w.wantReached("the policy rejects, translated", true, w.published...)
 
-	w.host.Exec("env", f.env, "sh", "-ec", w.commandsAfter("**firewalld**"))
+	w.host.Exec("env", f.env, "sh", "-ec", w.commandsAfter("firewall.md", "**firewalld**"))
 	w.d.ensureHook(t.Context())
 	w.wantReached("a direct rule accepts", true, slices.Concat(w.published, w.in)...)
 	for _, family := range []string{"ipv4", "ipv6"} {
@@ -149,10 +149,10 @@ func (w *firewalledHost) wantReached(when string, reached bool, tries ...connect
 	wantReached(w.t, when, reached, tries...)
 }
 
-// commandsAfter returns the block of commands that follows the given text in docs/firewall.md.
-func (w *firewalledHost) commandsAfter(after string) string {
+// commandsAfter returns the block of commands that follows the given text in a page of the manual.
+func (w *firewalledHost) commandsAfter(name, after string) string {
 	w.t.Helper()
-	page, err := os.ReadFile("../docs/firewall.md")
+	page, err := os.ReadFile("../docs/" + name)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -160,7 +160,7 @@ func (w *firewalledHost) commandsAfter(after string) string {
 	_, rest, begins := strings.Cut(rest, "```\n")
 	block, _, ends := strings.Cut(rest, "```")
 	if !found || !begins || !ends {
-		w.t.Fatalf("docs/firewall.md has no commands after %q", after)
+		w.t.Fatalf("docs/%s has no commands after %q", name, after)
 	}
 	return block
 }
@@ -168,7 +168,7 @@ func (w *firewalledHost) commandsAfter(after string) string {
 // documented runs, line by line, the block of commands that follows the given text in docs/firewall.md.
 func (w *firewalledHost) documented(after string, prefix ...string) {
 	w.t.Helper()
-	for line := range strings.Lines(w.commandsAfter(after)) {
+	for line := range strings.Lines(w.commandsAfter("firewall.md", after)) {
 		words := append(slices.Clone(prefix), strings.Fields(line)...)
 		w.host.Exec(words[0], words[1:]...)
 	}
@@ -263,12 +263,12 @@ func (f *firewalld) run(host *netnstest.NS, args ...string) {
 	host.Exec("env", append([]string{f.env, "firewall-cmd"}, args...)...)
 }
 
-// setUpAsDocumented runs the commands of docs/firewall.md for the zone, and for the policy of the routed network.
+// setUpAsDocumented runs the manual's commands for the zone, and for the policy of the routed network.
 func (f *firewalld) setUpAsDocumented(w *firewalledHost) {
 	w.t.Helper()
 	w.documented("## firewalld", "env", f.env)
 	subnets := strings.NewReplacer("10.44.0.0/24", "10.2.0.0/24", "fd44::/64", "fd00:2::/64")
-	w.host.Exec("env", f.env, "sh", "-ec", subnets.Replace(w.commandsAfter("### A policy for routed networks")))
+	w.host.Exec("env", f.env, "sh", "-ec", subnets.Replace(w.commandsAfter("routed.md", "## A policy for routed networks")))
 }
 
 // addVPN gives the host the interface vpn0 with a server behind it, and returns the client's connections to that server.

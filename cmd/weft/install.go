@@ -174,7 +174,7 @@ func (p program) runInstall(ctx context.Context, t installTarget, given settings
 		p.printNote("The manual and the examples are in " + p.manualDir + ".")
 	}
 	if len(zoneSteps) > 0 {
-		p.printNote("firewalld now lets containers connect to the outside. Routed networks need a policy too: see docs/firewall.md.")
+		p.printNote("firewalld now lets containers connect to the outside. Routed networks need a policy too: see docs/routed.md.")
 	}
 	return p.printInstalled(ctx, t)
 }

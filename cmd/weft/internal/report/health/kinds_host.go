@@ -100,12 +100,12 @@ func hostKinds() map[Code]Kind {
 		RuleBypassed: {
 			Severity: Warning, Title: "weft's packets bypass a rule of the host",
 			Follows: "connections pass that would not with Docker's bridge, or pass under the host's address",
-			Do:      "rewrite the rule: docs/firewall.md, Rules that work differently",
+			Do:      "rewrite the rule: docs/parity.md, Rules that work differently",
 		},
 		RuleDiffers: {
 			Severity: Note, Title: "a rule of the host has another effect with weft than with Docker's bridge",
 			Follows: "the rule may not do what it was written for",
-			Do:      "if that matters, rewrite the rule: docs/firewall.md, Rules that work differently",
+			Do:      "if that matters, rewrite the rule: docs/parity.md, Rules that work differently",
 		},
 		RuleUnreached: {
 			Severity: Warning, Title: "a rule in DOCKER-USER is never reached",
