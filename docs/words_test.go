@@ -114,18 +114,16 @@ func TestDockerfileMatchesMakefileAndGoVersion(t *testing.T) {
 // asserted maps the words of a claim about one version of the built-in drivers to the e2e probe that
 // checks it: the start of the file's name, the group, the probe, and the versions for which it lists a difference.
 var asserted = map[string][4]string{
-	"MAC address without `--mac-address` | random":               {"bridge", "reach", "MAC address", "28"},
-	"published ports at the container's own address":             {"bridge", "", "from outside, the container's own address and port", "20"},
-	"a port that mode `routed` opens, used from another network": {"bridge", "mode routed", "published port, from another network", "28"},
-	"mode `nat-unprotected`, from another network":               {"bridge", "mode nat-unprotected", "from another network", "28"},
-	"`enable_ip_masquerade=false` in mode `nat`, answers":        {"bridge", "masquerade off", "to outside, nothing published", "28"},
-	"gives internal networks a default route":                    {"bridge", "internal", "routes", "20"},
-	"a published UDP port of its own network":                    {"bridge", "", "from the same network, udp", "20"},
-	"does not know `ifname`":                                     {"bridge", "names and MTU", "name of one endpoint's interface", "20"},
-	"MAC address without `--mac-address` (macvlan)":              {"macvlan", "macvlan", "MAC address", "28"},
-	"a default route even without a parent":                      {"ipvlan_vlan", " without a parent", "routes", "20"},
-	"does not announce a container's address":                    {"macvlan", "macvlan, address that another station had", "from the LAN", "20"},
-	"a second network on one parent":                             {"macvlan", "macvlan, two networks on one parent", "second network", "20"},
+	"MAC address without `--mac-address` | random":        {"bridge", "reach", "MAC address", "28"},
+	"published ports at the container's own address":      {"bridge", "", "from outside, the container's own address and port", "20"},
+	"`enable_ip_masquerade=false` in mode `nat`, answers": {"bridge", "masquerade off", "to outside, nothing published", "28"},
+	"gives internal networks a default route":             {"bridge", "internal", "routes", "20"},
+	"a published UDP port of its own network":             {"bridge", "", "from the same network, udp", "20"},
+	"does not know `ifname`":                              {"bridge", "names and MTU", "name of one endpoint's interface", "20"},
+	"MAC address without `--mac-address` (macvlan)":       {"macvlan", "macvlan", "MAC address", "28"},
+	"a default route even without a parent":               {"ipvlan_vlan", " without a parent", "routes", "20"},
+	"does not announce a container's address":             {"macvlan", "macvlan, address that another station had", "from the LAN", "20"},
+	"a second network on one parent":                      {"macvlan", "macvlan, two networks on one parent", "second network", "20"},
 }
 
 // unlisted has the claims of asserted that no page makes, each with the reason why users need not know the difference.

@@ -263,7 +263,8 @@ func (c nftForward) parseExpr(attributes []byte) expr.Any {
 	return e
 }
 
-// commit makes the changes in one transaction. It fails with ERESTART if the generation is no longer gen.
+// commit makes the changes in one transaction. It fails with ERESTART if the generation is no longer gen, because after
+// a reload a rule's handle may be another rule's.
 func (c nftForward) commit(sock *netlink.Conn, gen uint32, changes []ruleChange) error {
 	condition, err := netlink.MarshalAttributes([]netlink.Attribute{{Type: unix.NFNL_BATCH_GENID, Data: binary.BigEndian.AppendUint32(nil, gen)}})
 	if err != nil {
