@@ -44,8 +44,7 @@ func TestSwarmNodesInstallAndDoctorFindsTheirFaults(t *testing.T) {
 
 	s.leader.InitSwarm(t)
 	s.worker.JoinSwarm(t, s.leader, "worker")
-	createGreen, _, _ := strings.Cut(harness.CodeBlock(t, "../docs/swarm.md", "create -d weft-swarm"), "docker service")
-	runScript(t, s.leader, createGreen)
+	runScript(t, s.leader, harness.CodeBlock(t, "../docs/swarm.md", "--subnet 10.45.0.0/16"))
 	step("the leader's plugin is disabled", s.leaderPluginDisabled)
 	step("an upgrade resets the socket", s.upgradeResetsSocket)
 	step("misspelt options", s.misspeltOptions)
@@ -93,6 +92,10 @@ func (s manualSwarm) installFromRegistry(t *testing.T) {
 	pushPlugin(t, s.worker, s.image, harness.Suite.Bundle)
 	local := strings.NewReplacer("REGISTRY/weft:"+release.Version, s.image, "/var/run/docker.sock", s.worker.Socket())
 	runScript(t, s.worker, local.Replace(harness.CodeBlock(t, "../docs/swarm.md", "docker plugin install")))
+	// The page refers to the lines of install.md that copy the command, with the other plugin's name.
+	const first = "root=$(docker info"
+	_, rest, _ := strings.Cut(harness.CodeBlock(t, "../docs/install.md", "rootfs/weft\" /usr/local/bin/weft"), first)
+	runScript(t, s.worker, first+strings.Replace(rest, " weft)", " weft-swarm)", 1))
 	s.worker.WaitPlugin(t)
 }
 
