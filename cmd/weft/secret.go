@@ -55,6 +55,9 @@ func (p program) secret() *cobra.Command {
 
 // reportSecretRemoval says what `weft secret remove` has left undone. A password that matches nothing is an error only
 // while a spare key remains, so that the step can be repeated.
+//
+// weft keeps no list of removed keys, so it cannot tell a typo from a repeated step. The command judges that, not
+// the plugin, because a password's file can have two readings, of which one matches.
 func (p program) reportSecretRemoval(result overlay.SecretResult) error {
 	const remedy = "to keep only the one in use, run `weft secret prune`"
 	switch {

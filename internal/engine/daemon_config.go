@@ -61,6 +61,9 @@ func (s *Switch) set(text string) error {
 
 // ReadConfig reads the flags and the configuration file of dockerd. An error means that dockerd may
 // run with other settings than the result, which still has all that could be read.
+//
+// The API reports only the pools and the firewall backend. The default bridge tells nothing: Docker does not give
+// it the default-network-opts, and its own settings apply to no other network.
 func (c Client) ReadConfig(ctx context.Context) (Config, error) {
 	return readConfig(ctx, c.Socket, usualConfigFile)
 }

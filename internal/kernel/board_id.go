@@ -23,6 +23,8 @@ const (
 // A UUID alone does not count, because no list has all those that boards or cloned guests share.
 //
 // DUIDs are derived from the text, so it must never change for the same hardware.
+//
+// It cannot use a board's serial number: Docker hides the device tree, and with it that number, from plugins.
 func BoardID() string {
 	if _, err := os.Stat(initialNamespaceSysctl); err != nil {
 		return ""

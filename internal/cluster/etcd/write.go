@@ -13,6 +13,9 @@ import (
 )
 
 // write updates the store after each change, and retries every second.
+//
+// Each change writes the whole advertisement. A container's restart is two changes: the stop cannot wait for a
+// start that may never come, because the other hosts would go on sending to the container.
 func (e *Etcd) write(ctx context.Context) error {
 	again := time.NewTicker(time.Second)
 	defer again.Stop()

@@ -38,6 +38,10 @@ type dialState struct {
 // connectNAT opens NAT connections to members that may be unable to reach this host: those that do not reply to
 // packets, those that request a connection and, once this host knows that it is behind NAT, all others. It does not
 // block.
+//
+// If a member does not answer packets, this host asks it by TCP which address it sees. If that is not the host's
+// own, the host is behind NAT. So clusters without NAT have no such connections. A member that answered a moment
+// ago is not asked, because some VPNs translate addresses and still reach every host at its own.
 func (g *Gossip) connectNAT(ctx context.Context, list *memberlist.Memberlist, all *sync.WaitGroup) {
 	if len(g.ring.GetKeys()) == 0 {
 		return // the handshake of a NAT connection needs a cluster key

@@ -11,6 +11,9 @@ import (
 
 const (
 	// errorNamesTimeout is how long the reply to a failed call waits for names from the engine.
+	//
+	// The engine serves the lists of networks and containers during a call; inspecting one container would wait for
+	// its lock.
 	errorNamesTimeout = 500 * time.Millisecond
 	// errorNamesPause is how long the engine is not queried after a failed query. An engine that is starting calls the
 	// plugin before it serves its own API.

@@ -32,6 +32,9 @@ func (c container) inSameRun(earlier container) bool {
 // WatchRestart notes the state of the plugin's containers before it restarts. Call finish once it serves again: that
 // starts the containers whose start has failed in between or at a boot without the plugin, and names those that need
 // the user's attention.
+//
+// Docker retries a call to a disabled plugin for about 15 seconds, so most container starts outlast a restart. For
+// the others, Docker records the error but not its time, so the states before and after are compared.
 func (h Host) WatchRestart(ctx context.Context, plugin *engine.Managed) (finish func(context.Context)) {
 	warnUnlisted := func(err error) {
 		h.Warn(fmt.Sprintf("%v; look in docker ps -a for containers that could not start meanwhile", err))
