@@ -36,7 +36,7 @@ func TestContainersAttachToOpenVSwitch(t *testing.T) {
 	managers("the error's command", own, other)
 	v.Manual(t, "install.md", "ovs-vsctl remove [^`]*", "UUID", v.Ctl(t, "get", "manager", own, "_uuid"))
 	managers("the command for uninstalling", other)
-	v.Manual(t, "lan.md", `(?s)ovs-vsctl -- .*? @m\n`, "/var/lib/docker", e.Data(), "$id", e.PluginID(t))
+	v.Manual(t, "integrations.md", `(?s)ovs-vsctl -- .*? @m\n`, "/var/lib/docker", e.Data(), "$id", e.PluginID(t))
 	managers("the manual's command", own, other)
 	v.AwaitSocket(t)
 	e.WeftNetwork(t, "slow", "-o", "bridge=ovs:br0", "-o", "vlan=10", "--subnet", "10.4.0.0/24")

@@ -13,7 +13,7 @@ import (
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
-// TestRelayReachesOVSDBOfAnotherUser runs ovsdb-server as nobody, and the relay that docs/lan.md has for this case.
+// TestRelayReachesOVSDBOfAnotherUser runs ovsdb-server as nobody, and the relay that docs/integrations.md has for this case.
 func TestRelayReachesOVSDBOfAnotherUser(t *testing.T) {
 	t.Parallel()
 	netnstest.Program(t, "ovs-vswitchd")
@@ -38,7 +38,7 @@ func TestRelayReachesOVSDBOfAnotherUser(t *testing.T) {
 
 	socket := filepath.Join(e.State(t), "ovsdb.sock")
 	v.Ctl(t, "set-manager", "punix:"+socket)
-	e.Refuses(t, []string{"does not run as root", "docs/lan.md"}, "network", "create", "-d", harness.Driver, "-o", "bridge=ovs:br0", "early")
+	e.Refuses(t, []string{"does not run as root", "docs/integrations.md"}, "network", "create", "-d", harness.Driver, "-o", "bridge=ovs:br0", "early")
 	v.Ctl(t, "del-manager")
 
 	v.StartRelay(t)

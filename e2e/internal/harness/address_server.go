@@ -90,7 +90,7 @@ func (s *AddressServer) Kill() {
 // creates a network. The host knows the server as name.
 func (s *AddressServer) Admit(tb testing.TB, e *Engine, name string) (create string) {
 	tb.Helper()
-	manual := strings.NewReplacer(IPAMName, name, "' weft)", "' "+e.Plugin+")").Replace(CodeBlock(tb, "../docs/addresses.md", "ipam.token"))
+	manual := strings.NewReplacer(IPAMName, name, "' weft)", "' "+e.Plugin+")").Replace(CodeBlock(tb, "../docs/integrations.md", "ipam.token"))
 	files, create, _ := strings.Cut(manual, "docker network create")
 	if _, err := e.AsUser("bash", "-ec", fmt.Sprintf("docker() { command %s \"$@\"; }\ncd %s\n%s", strings.Join(e.Client, " "), s.Dir, files)); err != nil {
 		tb.Fatal(err)

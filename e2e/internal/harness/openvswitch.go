@@ -88,10 +88,10 @@ func (v *VSwitch) AwaitSocket(tb testing.TB) {
 	})
 }
 
-// StartRelay lets systemd check the unit in docs/lan.md, and runs the unit's command until the test ends.
+// StartRelay lets systemd check the unit in docs/integrations.md, and runs the unit's command until the test ends.
 func (v *VSwitch) StartRelay(t *testing.T) {
 	t.Helper()
-	page, err := os.ReadFile("../docs/lan.md")
+	page, err := os.ReadFile("../docs/integrations.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -46,7 +46,7 @@ func (s *set[T]) UnmarshalJSON(b []byte) error {
 func (s *Switch) transact(ctx context.Context, limit time.Duration, ops ...any) ([]result, error) {
 	c, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, "unix", s.Socket)
 	if err != nil {
-		return nil, fmt.Errorf(`%w (%w); start it; if it does not run as root, as on RHEL, start the relay in docs/lan.md, Open vSwitch; `+
+		return nil, fmt.Errorf(`%w (%w); start it; if it does not run as root, as on RHEL, start the relay in docs/integrations.md, Open vSwitch; `+
 			`otherwise let it listen for weft: `+
 			`ovs-vsctl -- --id=@m create manager target=\"punix:%s\" -- add open . manager_options @m`, errUnreachable, errors.Unwrap(err), s.OnHost)
 	}

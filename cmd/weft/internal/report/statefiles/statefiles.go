@@ -81,7 +81,7 @@ func (d Dir) missingOVSSocket(relay bool) health.Finding {
 		finding := health.StateFileMissing.Of("Open vSwitch", "its relay's socket")
 		return finding.Doing("systemctl enable --now weft-ovsdb@%s", filepath.Base(plugin))
 	}
-	finding := health.StateFileMissing.Of("Open vSwitch", "its socket; it must be running, as root or with the relay in docs/lan.md")
+	finding := health.StateFileMissing.Of("Open vSwitch", "its socket; it must be running, as root or with the relay in docs/integrations.md")
 	return finding.Doing(`ovs-vsctl -- --id=@m create manager target=\"punix:%s/ovsdb.sock\" -- add open . manager_options @m`, d)
 }
 
