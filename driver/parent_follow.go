@@ -191,6 +191,8 @@ const (
 	// bootTime is how long after the plugin's start the host may still be setting up its links.
 	bootTime = 2 * time.Minute
 	// linkWaitTime is how long after the first wait for a missing link all such waits end.
+	//
+	// The engine's API is blocked until it has tried to start every container.
 	linkWaitTime = 45 * time.Second
 	// linkPoll is the interval between searches for a missing link.
 	linkPoll = 100 * time.Millisecond

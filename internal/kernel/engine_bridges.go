@@ -42,6 +42,9 @@ func (k *Kernel) refreshClientLinks(ctx context.Context) (err error) {
 }
 
 // engineBridgesAmong returns the bridges that Docker has named, and whose ports are all veths.
+//
+// A rule could match only a name's prefix, and so br-guest too. Other ports may lead to a VPN or to virtual machines,
+// which must not appear under the host's LAN address.
 func engineBridgesAmong(all []rtnl.Link) (names []string) {
 	shared := make(map[int]bool)
 	for _, x := range all {

@@ -76,6 +76,10 @@ func (k *Kernel) PruneHostAccess(ctx context.Context) error {
 }
 
 // updateOnLinkRule keeps the FORWARD rule for on-link devices while a network has host access.
+//
+// Docker sets the policy of FORWARD to DROP. While it is DROP, the rule accepts the tag of on-link devices at the end
+// of that chain. When the host appends a rule that may drop, weft moves its own rule below it: at the kernel's
+// notification, or with iptables-legacy within 30 seconds.
 func (k *Kernel) updateOnLinkRule(ctx context.Context) {
 	k.hook.SetOnLinkRule(ctx, k.firewall.HasHostAccess)
 }

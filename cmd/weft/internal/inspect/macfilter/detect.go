@@ -60,6 +60,10 @@ func PathOf(n status.Network, container netip.Addr) (Path, bool) {
 
 // Detect sends an ARP request for the gateway from a container, and after silence at most three more, one of them from
 // the host.
+//
+// It reports a filter only if the request appeared on the parent and got no reply, the gateway then replies to the
+// parent, and two more requests of the container are lost. A gateway that is off replies to neither. On a Linux
+// bridge, the request must also have left by the gateway's port, because the host's own firewall may drop it.
 func Detect(ctx context.Context, host, container *nettrace.Namespace, p Path) (Verdict, error) {
 	inside, err := container.View(ctx, netip.Addr{}, p.Gateway)
 	if err != nil {

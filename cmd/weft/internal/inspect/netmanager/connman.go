@@ -26,6 +26,8 @@ type connmanConfig struct {
 	devices, noDevices []string // patterns
 }
 
+// connman returns the state of ConnMan. ConnMan reads its file only at its start, and then takes down all links that
+// it manages. That may end the administrator's session, so weft leaves the restart to them.
 func (h Host) connman() (Manager, error) {
 	p, running := h.process(connmanProcess)
 	m := Manager{Name: "ConnMan", Running: running, Restart: "systemctl restart connman", prefixes: splitList(connmanPrefixes)}

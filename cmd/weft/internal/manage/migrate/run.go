@@ -288,6 +288,8 @@ func (p *Plan) running() []engine.Container {
 }
 
 // limitedTo limits a compose up to the services of some containers, with the images and replicas that they have now.
+//
+// Without --no-deps, Compose would start services that the user has stopped, and open their ports.
 func (p *Plan) limitedTo(c compose, containers []engine.Container) compose {
 	services, count := sortedKeys(replicas(containers)), replicas(p.containers)
 	c = c.with("--no-deps", "--no-build")

@@ -18,6 +18,9 @@ import (
 
 // addressesLabel is the label of a network that lists the dynamic addresses which the move has made fixed ones, as
 // SHORT-CONTAINER-ID=ADDRESS with spaces in between.
+//
+// --undo takes these addresses out again: they lie in the dynamic range, where Docker's IPAM could give them to
+// another container at a boot.
 const addressesLabel = "weft.migrate.addresses"
 
 func labelEntry(m member, a netip.Addr) string { return fmt.Sprintf("%.12s=%s", m.ID, a) }
