@@ -59,7 +59,7 @@ func TestExplainWatchesDeviceThroughNAT(t *testing.T) {
 	t.Run("host access by IPv6", func(t *testing.T) {
 		harness.OnlyNightly(t, "waits for the guard to end; before landing, see TestGuardRemedyOpensOneLANContainer")
 		keepDialing(t, device, web6)
-		do := explainSays(t, h.Engine, "fd05::2", web6, "does not reach", "docs/lan.md#host-access")
+		do := explainSays(t, h.Engine, "fd05::2", web6, "does not reach", "docs/firewall.md#vpn-clients-and-lan-containers")
 		_, commands, _ := strings.Cut(do, "): ")
 		h.Net(t, "sh", "-ec", commands)
 		explainSays(t, h.Engine, "fd05::2", web6, "reaches web:80.\n<nil>")

@@ -86,6 +86,6 @@ func (w *pathCheck) guardRemedy() string {
 	if w.Port != 0 {
 		rule += fmt.Sprintf(" -p %s --dport %d", w.proto(), w.Port)
 	}
-	return "make this host a router for this path (docs/lan.md#host-access): " +
+	return "make this host a router for this path (docs/firewall.md#vpn-clients-and-lan-containers): " +
 		"ip6tables -P FORWARD DROP; " + rule + " -j ACCEPT; sysctl -w net.ipv6.conf.all.forwarding=1"
 }
