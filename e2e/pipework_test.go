@@ -136,7 +136,22 @@ var pipeworkElsewhere = map[string]struct{ typed, dir, test string }{
 	"Compose":                             {"driver_opts", "e2e", "TestComposeExamplesWork"},
 }
 
-// pipeworkPage is the part about pipework in docs/other-plugins.md.
+// pipeworkRareRows continue the manual's table with the features that few people use. The tests treat them like its rows.
+var pipeworkRareRows = [][2]string{
+	{"`/20`", "`--subnet 10.1.0.0/20`"},
+	{"`mac:…`", "`-o parent=auto` chooses by subnet"},
+	{"`--wait`", "unnecessary with `docker run --network net IMAGE`"},
+	{"`0/0`", "`--ipam-driver null -o antispoof=false`"},
+	{"`dummy`", "`-o mode=macvlan` without a parent"},
+	{"`dhcp:-f`, `dhclient-f`, `udhcpc-f`", "automatic renewal"},
+	{"`U:web`", "`--ipam-opt reserve.web=10.1.0.5,02:00:00:00:00:06`"},
+	{"`ovsbr0`, VLAN `@10`", "`-o vlan=10`"},
+	{"gratuitous ARP", "automatic on LANs"},
+	{"host's address on `br1`", "`--gateway 10.1.0.254`"},
+	{"DHCP host name, options", "`--driver-opt hostname=web`"},
+}
+
+// pipeworkPage is the part about pipework in docs/other-plugins.md, with pipeworkRareRows.
 type pipeworkPage struct {
 	create, connect []string          // the arguments of the page's docker network create and connect commands
 	rows            []string          // the first cell of each row
@@ -159,6 +174,9 @@ func readPipework(t *testing.T) pipeworkPage {
 	page := pipeworkPage{create: strings.Fields(commands[0][1]), connect: strings.Fields(commands[1][1]), cells: map[string]string{}}
 	for _, r := range rows[1:] {
 		page.rows, page.cells[r[1]] = append(page.rows, r[1]), r[2]
+	}
+	for _, r := range pipeworkRareRows {
+		page.rows, page.cells[r[0]] = append(page.rows, r[0]), r[1]
 	}
 	return page
 }
