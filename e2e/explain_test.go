@@ -124,7 +124,7 @@ func TestFlowsResumeAfterWgQuickGatewayRestarts(t *testing.T) {
 	e.InstallPlugin(t)
 	vpnProvider(t, e)
 	importWireGuardImage(t, e)
-	page, err := os.ReadFile("../docs/egress.md")
+	page, err := os.ReadFile(vpnGuide)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -94,6 +94,7 @@ func (r vpnReader) followsGuide() {
 	r.wantBlocked(r.page.next("stop vpn"))
 	r.types(r.page.next("start vpn"))
 	r.awaitsOutput(showAddress, "203.0.113.7")
+	r.page.next("PostUp") // TestFlowsResumeAfterWgQuickGatewayRestarts runs this block.
 	r.page.wantNoBlockLeft()
 	wantNoWarningOfDoctor(t, r.e)
 }

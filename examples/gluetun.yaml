@@ -1,7 +1,7 @@
 # All that web sends leaves through gluetun and its tunnel, and the port that
 # your VPN provider forwards leads to web. Without gluetun, nothing leaves. Put
 # gluetun's variables for your provider into gluetun.env, beside this file.
-# For a torrent client, see docs/egress.md. Needs Compose 2.27.1 or later.
+# For a torrent client, see docs/guides/vpn.md. Needs Compose 2.27.1 or later.
 #
 #   docker compose -p gluetun -f examples/gluetun.yaml up -d
 services:

@@ -40,7 +40,7 @@ func (w *pathCheck) checkGatewayFlows() {
 	why := fmt.Sprintf("a running flow began before the egress gateway %s had its NAT rule, so only new flows are masqueraded", name)
 	do := w.zoneRemedy()
 	if probe.Zone != 0 {
-		do = w.EgressGateway.restartAdvice() + "; it must set its conntrack zone after its MASQUERADE rule (docs/egress.md)"
+		do = w.EgressGateway.restartAdvice() + "; it must set its conntrack zone after its MASQUERADE rule (docs/guides/vpn.md)"
 	}
 	w.block(name, cause{StaleFlow, name, why, do})
 }
