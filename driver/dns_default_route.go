@@ -13,6 +13,17 @@ import (
 //
 // Upstream: Docker 23.0.11, 25.0.17, 26.1.2 (not 26.1.3): libnetwork/resolver.go, serveDNS.
 
+// DNS_DEFAULT_ROUTE is the user's choice, because the route has a price, and Join does not carry Docker's version.
+//
+// It is a setting, not an option, because the hosts of one network can have different engines. An earlier release also
+// ignores a setting, but refuses an option.
+//
+// Older engines omit --dns from CreateEndpoint once a bridge of Docker's has the container's ports. That bridge then
+// has the default route, and after a disconnect from it, the container needs a restart.
+//
+// Ports that Docker 29 has forgotten do not follow this route to another network. That engine does not need the
+// setting.
+
 // noteOwnDNS notes whether the container of a new endpoint has --dns, or the engine's setting dns in its place.
 //
 // Upstream: Docker 20.10.24, 26.1.5: daemon/network.go, buildCreateEndpointOptions.

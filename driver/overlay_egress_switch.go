@@ -17,6 +17,12 @@ import (
 // stored that way, or another host has set the policy. It switches to egress=driver when its next container starts.
 // Running containers keep their interface on docker_gwbridge, which only the engine can remove.
 
+// The engine reserves a gateway address only if GwAllocCheck asks for one, so that call queries the other hosts for a
+// policy too.
+//
+// A swarm's leader adds no option, because the engine does not tell it whether a network is internal. A node cannot
+// tell a new network from an old one, so it treats both as existing.
+
 // needsDriverEgress reports whether egress=engine bypasses a part of a network's policy.
 func needsDriverEgress(n record.Network) bool {
 	return n.Options.Egress == record.EgressEngine && len(n.Options.Policy.OutsideLimits()) > 0

@@ -10,6 +10,19 @@ import (
 // A container gets its routes at Join, and weft never enters it to change them. So after a change of policy, it may have
 // a default route that it should not have, or lack one; see [mode.PolicyOmitsDefaultRoute].
 
+// Only the whole network loses its route: `deny db -> any` keeps db's DNS, and so do rules that close everything
+// only by listing subnets or ports.
+//
+// The container gets no routes in place of the default. Routes to all public addresses, as with egress_allow, would
+// take the traffic of a second network. Docker also refuses the same route twice, so a container could not join two
+// such networks.
+//
+// The host masquerades the clients to which the container has no route, also in routed modes. The policy has seen their
+// real addresses by then.
+//
+// weft publishes the ports at Join, as with egress_allow. Of two such networks, the first one keeps them, unless only
+// the second admits outside clients.
+
 // dnsAfterRestartLocked returns what a restart of its container would do to an endpoint's DNS queries, or "" if nothing.
 // The caller holds d.mu.
 func dnsAfterRestartLocked(n *network, e *endpoint) string {

@@ -12,6 +12,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
+// Containers get no routes that name private subnets, because Docker connects a container to no network whose subnet
+// lies in such a route. The host translates clients with private addresses, so that they get replies.
+
 // admitEgress rejects egress_allow and an egress gateway if containers could still resolve any name through the engine.
 // It also rejects an egress gateway that is selected by name if the engine is too old to send names. modern is set if
 // the engine is version 28 or later.

@@ -13,6 +13,9 @@ import (
 // A policy that tells lan from internet depends on the host's on-link IPv6 prefixes, which a router may advertise late,
 // and change. They are not stored: each policy table has those that it applies.
 
+// The prefixes are those of the host's addresses and of its routes without a router, from /48 on. Shorter ones, such as
+// 2000::/3, lead into a VPN.
+
 // onLinkPrefixesFor returns the host's on-link IPv6 prefixes, or none if no table depends on them.
 func (d *Driver) onLinkPrefixesFor(ctx context.Context, tables ...*policy.Table) ([]netip.Prefix, error) {
 	if !slices.ContainsFunc(tables, (*policy.Table).DependsOnLink) {

@@ -10,6 +10,13 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
+// A routed network is advertised like an overlay without a port. Its VNI is a hash of its first subnet, so it
+// needs no option and no record. If two networks of a host have one number, an overlay wins, or else the first; the
+// other's groups stay local, and the log says so.
+//
+// The map routed_member gives each remote address a class, before the zones are consulted. The class stands for groups
+// and zone together, so rules with addresses hold in a cluster too.
+
 // routedGroups exchanges the policy groups of routed networks with the other hosts. No method waits for another host.
 type routedGroups interface {
 	// Clustered reports whether this host is configured for a cluster.

@@ -13,6 +13,9 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
+// `weft policy set` takes a new timestamp even if this host has the policy already, because a host that is out of reach
+// may have another policy.
+
 // SetPolicy replaces the policy of a network while its containers run. On a network that spans hosts, all hosts apply
 // it. The policy stays until the next change, whatever options the network was created with. If the old policy limited
 // egress, the limit stays unless the new one sets EgressAny explicitly.

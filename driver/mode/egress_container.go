@@ -9,6 +9,15 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
+// The routing rules are at 999, or just before the first rule of another program. wg-quick's rules have no priority,
+// so the kernel puts them first; repair then moves weft's ahead, and the firewall blocks until then. At priority 0 or
+// 1, weft would reverse the order of wg-quick's rules.
+//
+// The egress gateway gets no routes on the network, and may send from any IP address. A packet that it forwards before
+// its own firewall is up has a foreign source, which anti-spoofing drops if its second network is weft's. It forwards
+// IPv6 replies only once its link-local address is checked, after two seconds. Without that check, a lost neighbor
+// solicitation still costs a second. weft never enters a container, so it cannot shorten either.
+
 // checkVia rejects options that conflict with a container as the egress gateway.
 func checkVia(n record.Network) error {
 	o := n.Options

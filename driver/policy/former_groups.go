@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// A former group is an entry _NAME in the list of groups, so records and advertisements need no new field. Hosts accept
+// eight entries; for more, _ stands for all groups. They do not count toward the limit on combinations. An anycast
+// address has the former groups of all its containers.
+
 // A former group is one whose deny rules match a container, and whose allow rules do not. In a list of groups, it has a
 // prefix that users cannot type.
 const (

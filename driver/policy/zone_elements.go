@@ -6,6 +6,13 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
+// On an existing bridge, each container's port has its own copy of the zones, because the bridge family cannot name a
+// frame's bridge on every kernel. Telling lan from internet takes about 460 prefixes, so the time to stop a container
+// grows with the square of the number of such containers.
+//
+// Another release may divide the addresses of a stored policy differently, and the kernel refuses subnets that overlap.
+// So an upgrade replaces all zones of a network.
+
 // maxListedPrefixes is the number of prefixes of one IP family above which the largest zone becomes the default.
 //
 // The gaps between scattered subnets take ten to twenty prefixes for each subnet, and the kernel's time to change an

@@ -2,6 +2,16 @@ package datapath
 
 import "net/netip"
 
+// A first IPv6 fragment without the port or type is dropped, as RFC 7112 allows.
+//
+// The set bindings repeats each container's own MAC and IP address, so that one lookup passes its ordinary frames.
+// Without the element, the other rules reach the same verdict.
+//
+// weft rewrites the source address of a neighbor advertisement to its target, and checks that. nft 1.0.6 cannot write a
+// rule about the target itself, and a host must be able to load its saved rules.
+//
+// DHCP replies are dropped by the client's port, because clients ignore the server's.
+
 // The anti-spoofing sets of the table bridge weft, which checks frames from containers before their bridge sees
 // them. A port is the host's end of a container's veth pair.
 const (

@@ -16,6 +16,19 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
+// The name comes from the address request, so the rules hold from the first packet. Docker's socket would tell it too
+// late. Portainer and Compose use their temporary names only for containers that do not run.
+//
+// Groups are stored for each name and network, because a container may have none on its second network. Names do not
+// expire; above the limit, those without groups go first, then generated ones.
+//
+// A recreated network has another ID, and often another subnet. A name that is new on a network inherits from those of
+// its networks that were last removed. If some had the same default and named the same groups in their rules, only they
+// count. Otherwise all do, except that a network with another default must name one of the groups. So two such networks
+// that look alike pass their groups to each other, which only closes paths. Groups that no network has inherited stay
+// when further networks are removed. On a new network with another default and no rule for them, they are former groups
+// beside that default, so that a later deny finds them.
+
 const (
 	// Prefix begins the key of a record. The container's name follows.
 	Prefix = "last-groups/"

@@ -20,6 +20,31 @@ import (
 	"github.com/weftnet/weft/internal/store"
 )
 
+// A network that did not exist at the removal is the successor in two cases.
+//
+// At CreateNetwork, if it is the first with the same ID in a swarm, the same vni, or a subnet that the user chose for
+// both. An automatic subnet never counts, because the next project gets it.
+//
+// At CreateEndpoint, if one of the names joins it. Compose creates all networks first, so after that only those count
+// that existed then and had no containers. Names that went on running after the removal, such as a shared proxy's,
+// count only if there are no others.
+//
+// If the name had further networks that are gone too, their options tell them apart. Otherwise weft refuses the
+// container until another has shown which network is the successor. Restoring the policy on both would cut off a
+// network that the user left open.
+//
+// A policy does not return where egress=engine would bypass it. So GwAllocCheck asks for a gateway address if the
+// overlay's vni has a saved policy. `weft network update` writes the policy into the options, and hands the record over
+// to the new network.
+//
+// A swarm removes a network from a node with its last task. The node then advertises the policy under a hash of the
+// network's ID, without a port, for its last 64 such networks. A node that creates the network asks for that if no
+// other node has it.
+//
+// A restored policy keeps its timestamp, so a later one of another host wins. Hosts that have only their options follow
+// it, so it must also allow nothing that those forbid. A record goes once its names and its subnet have returned, or
+// the user sets a policy on a network of the same name.
+
 const (
 	// Prefix begins the key of a record. The network's ID and the time of its creation follow.
 	Prefix = "saved-policy/"

@@ -11,5 +11,15 @@
 //
 // Locking: a supervise.Set guards the networks, and network.mu guards a network's caches. No lock is held during I/O.
 //
+// One server has all names. A client takes the first answer of its --dns, so the proxy also answers for each of the
+// client's networks that has dns=true. If that includes its own, the gateway gets no second server, which would be a
+// way past the list.
+//
+// Groups are checked in the proxy, which asks the driver for the groups at the client's address: for each query, and
+// once for each connection. A container that has lost its groups gets none of their sites. The cache of names is
+// shared, so the client's entries also decide which cached names count. A container keeps its sockets while it is
+// disconnected, so a new endpoint ends the connections from its addresses. Subnets bypass the proxy, and so cannot have
+// a group.
+//
 // Entry points: [New], [Gate.Open], [Gate.Run], [Gate.Refused].
 package egress

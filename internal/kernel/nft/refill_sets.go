@@ -18,6 +18,10 @@ import (
 // Upstream: Linux 6.1.195, 7.2.13: net/netfilter/nft_set_pipapo.c, nft_pipapo_remove.
 // Upstream: Linux 6.1.195 (not 7.2.13): net/netfilter/nft_lookup.c, nft_set_do_lookup.
 
+// Removing a list still costs more than setting it. A flush spares the decoding, but the kernel drops each element from
+// the lookup table separately (pipapo_drop), and a refill drops the remaining zones twice: from their set and from the
+// spare one. Only deleting the set avoids that, and a set cannot be deleted while rules refer to it.
+
 const (
 	// minRefillDeletions is the smallest number of deletions from a set for which a refill is considered.
 	minRefillDeletions = 32
