@@ -37,6 +37,10 @@ func (v Via) Selects(name string, groups []string) bool {
 
 // ErrNameUnknown returns the error for egress=container:NAME if the engine does not send container names before
 // containers start.
+//
+// Join gives every container but the egress gateway its routes, and weft never enters a container to take them back.
+// With engine.source before Docker 29, the name arrives after Join, and the engine does not answer while it restores
+// containers at boot. The egress gateway would already have routes into itself.
 func (v Via) ErrNameUnknown() error {
 	return fmt.Errorf("option egress=%s: needs Docker 29 or later and weft's IPAM, because names must be known before containers start; "+
 		"create the network with -o egress=group:vpn, and give %s the endpoint option group=vpn", v, v.Container)

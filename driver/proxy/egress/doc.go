@@ -5,7 +5,9 @@
 // refusals. The rules that redirect packets or let them bypass the proxy are in internal/kernel/nft/ruleset.
 //
 // On ports 80 and 443, the name in the Host header or the TLS server name decides. On any other port, the
-// destination must be an address that the DNS server returned for an allowed name.
+// destination must be an address that the DNS server returned for an allowed name. For HTTP, the proxy reads and
+// rewrites each request, so the host decides on a reused connection too. For TLS without a server name, the address
+// must be listed. DNS answers have only addresses.
 //
 // An entry with a group counts only for the containers of that group. The client's address says which container asks.
 //

@@ -19,6 +19,10 @@ import (
 // in a bucket on one end (the queue), and the other end redirects it to the ingress of the host's end. There it
 // passes the same hooks as without the detour. An ifb device would need one link less, but its frames skip the
 // nftables hooks of the next link, which service addresses need.
+//
+// The chain that sends frames to the queue comes first at the ingress, so all other hooks see a frame once, after its
+// delay. A mark tells the two passes apart. The container cannot set the mark, because the kernel clears marks between
+// namespaces.
 
 const (
 	// kindBucket is the name of the token bucket qdisc.
