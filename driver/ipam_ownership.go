@@ -179,7 +179,7 @@ func (d *Driver) confirmEndpointLocked(ctx context.Context, n *network, e *endpo
 }
 
 // cutOffLocked deletes the container's interface. From then on, the endpoint is like any other that has lost its link,
-// also for the next process.
+// also for the next process. A rule would not do: the host's firewall does not see the frames of a sub-interface.
 // The caller holds e.mu.
 func (d *Driver) cutOffLocked(ctx context.Context, n *network, e *endpoint, o ownership) error {
 	have, err := d.kernel.Owned(ctx)

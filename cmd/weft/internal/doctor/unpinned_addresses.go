@@ -13,7 +13,8 @@ import (
 )
 
 // UnpinnedContainers returns the sorted names of the running containers that can get another LAN address at their next
-// start. It leaves out those that `weft address pin` cannot help.
+// start. It leaves out those that `weft address pin` cannot help, because one of them would make the advised command
+// fail for all. Docker does not tell which subnets the user has given, so the command may still refuse a container.
 func UnpinnedContainers(ctx context.Context, e *engine.Engine, networks []status.Network) ([]string, error) {
 	if e.MajorVersion() >= 29 {
 		return nil, nil

@@ -17,7 +17,7 @@ import (
 )
 
 // CheckLookup looks up a name below a domain as the host's programs do. It returns an error unless weft's answer
-// arrives.
+// arrives. A written file proves nothing, so the name is a random one, which needs no container and passes no cache.
 func (h Host) CheckLookup(ctx context.Context, domain string) error {
 	server := resolver.HostAddress(h.Instance)
 	deadline := time.Now().Add(startTime)
