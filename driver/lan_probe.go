@@ -86,6 +86,8 @@ func (d *Driver) findsParent(ctx context.Context, n *network) bool {
 
 // probeOrDefer probes for an address request. If the call runs out of time, as after the wait for a silent DHCP server,
 // it leaves the probe to CreateEndpoint, provided that this call is certain to follow.
+// The probe keeps its place in the queue there, but a conflict is a refusal, because no other address can be chosen.
+// The wait cannot move on to Join, where a refusal costs the container its network.
 func (d *Driver) probeOrDefer(ctx context.Context, n *network, a netip.Addr) error {
 	deadline, limited := ctx.Deadline()
 	if !limited || !allocation.ProbeHintFrom(ctx).OwnDriver {

@@ -23,6 +23,8 @@ const (
 
 // Reprobe probes the addresses of running containers again, until ctx ends: those that were assigned without a carrier,
 // and those whose lease no server confirms.
+// A probe without a carrier proves nothing, and an address without a confirmed lease may have gone to a device.
+// A restart of the plugin forgets a missing carrier.
 func (d *Driver) Reprobe(ctx context.Context) error {
 	for {
 		wait := period

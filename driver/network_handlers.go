@@ -265,6 +265,7 @@ func (d *Driver) completeNetworkLocked(ctx context.Context, rec *record.Network,
 }
 
 // defaultMTU returns the MTU of an existing bridge, whose ports may be tunnels, or else that of the default route.
+// The stored MTU does not follow the bridge: a bridge has the lowest MTU of its ports, weft's own among them.
 func (d *Driver) defaultMTU(ctx context.Context, bridge string) (int, error) {
 	if bridge != "" {
 		link, found, err := d.host.Link(ctx, bridge)

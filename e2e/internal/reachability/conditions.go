@@ -59,7 +59,7 @@ func (s *Site) dropByRules(t *testing.T, program string) {
 	policy, _, _ := strings.Cut(run("-S FORWARD"), "\n")
 	run("-P FORWARD ACCEPT")
 	t.Cleanup(func() { run(policy) })
-	// Until the plugin has seen the appended rules, its rule for on-link devices precedes them (docs/design/lan.md). Under this policy,
+	// Until the plugin has seen the appended rules, its rule for on-link devices precedes them (updateOnLinkRule). Under this policy,
 	// it deletes that rule.
 	onLinkTag := fmt.Sprintf("%#x/", datapath.OnLinkTag)
 	waittest.Until(t, "weft's rule for on-link devices has left "+program+"'s FORWARD", func() bool {

@@ -137,7 +137,7 @@ func (s *Switch) write(ctx context.Context, p datapath.OVSPort, db database, d *
 		}
 	}
 	unique := len(ops)
-	if id != "" {
+	if id != "" { // if another interface had this iface-id too, a controller would move the traffic
 		ops = append(ops, require("Interface", "==", has("iface-id", id), list{"name", "!=", p.Name}))
 	}
 	keys, ids := slices.Sorted(maps.Keys(p.IDs)), list{}

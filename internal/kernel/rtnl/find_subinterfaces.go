@@ -22,6 +22,8 @@ import (
 // kernel can list the links of any namespace that has an ID in the host's (Linux 5.0). If a container has moved a link
 // on, the container's namespace knows the new one, but the host's may not. While such a namespace exists, or if a
 // namespace cannot be queried, AllSubInterfaces returns an error.
+// The containers of a nested engine do not count as such namespaces. If an interface that a container has moved on
+// outlives that container, its endpoint counts as lost; DeleteEndpoint would have freed its address too.
 func (l *Links) AllSubInterfaces(ctx context.Context) ([]datapath.Sub, error) {
 	s, err := l.nsQuery()
 	if err != nil {

@@ -76,6 +76,7 @@ func (s *Settings) PortsOnly(kind, name string, d *datapath.Done) error {
 }
 
 // OVSPort keeps the host from receiving on a port of Open vSwitch: the userspace data path only copies its frames.
+// The originals would reach the host from any VLAN.
 func (s *Settings) OVSPort(v datapath.Veth, d *datapath.Done) error {
 	return s.SendOnly("veth", v.Name, d)
 }

@@ -122,6 +122,8 @@ func (c Command) planLAN(r Request) (network, lan, error) {
 		return n, l, nil
 	}
 	if n.subnets[0].Contains(l.router) && !n.gateway.IsValid() {
+		// Without --gateway, the engine might take a gateway from the range. The user has not chosen this gateway, so
+		// the network still follows a new router.
 		n.gateway = l.router
 		setDefault(n.options, record.OptionFollowRouter, "true")
 	}
@@ -181,6 +183,10 @@ func lanChoices(host hostinfo.Topology) (h lanlink.Host) {
 
 // onCard replaces a shim with the card below it, if that has an address on the LAN too. At boot, a script may create the
 // shim only after Docker has started its containers.
+//
+// parent=auto stays with the shim: its default route names the router, and dhcp=auto must match a parent= that names it.
+// This step is outside lanlink because only --lan writes all of a network's options together. The driver and the IPAM
+// choose in separate requests, and neither can change the other's option.
 func (l lan) onCard(host hostinfo.Topology) lan {
 	for _, card := range host.Links {
 		if card.Name == l.Card && lanOf(host, card, l.subnet.Addr()).subnet == l.subnet {
