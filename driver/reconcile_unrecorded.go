@@ -181,7 +181,7 @@ func (d *Driver) deleteUnclaimed(ctx context.Context, endpointID string) error {
 
 // checkUnclaimedUnused returns an error if running containers use unclaimed objects.
 func (d *Driver) checkUnclaimedUnused(ctx context.Context, all datapath.State) error {
-	const advice = "stop them, then run `docker network rm` for their networks: docs/install.md"
+	const advice = "stop them, then run `docker network rm` for their networks: docs/troubleshooting.md, Lost records"
 	if users := filter(all.Veths, func(v datapath.Veth) bool { return v.Peer == "" }); len(users) > 0 {
 		return fmt.Errorf("forget unclaimed objects: running containers use %d of the links; %s", len(users), advice)
 	}

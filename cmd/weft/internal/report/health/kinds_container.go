@@ -75,7 +75,7 @@ func containerKinds() map[Code]Kind {
 			Severity: Note, Title: "a container uses a forged source address",
 			Follows: "weft drops these frames",
 			Do: "if the container may do that, connect it with endpoint option allowed_addresses=; or with antispoof=false, " +
-				"which lets it forge any address; but never a network's egress gateway: docs/firewall.md",
+				"which lets it forge any address; but never a network's egress gateway: docs/policy.md, Spoofing",
 		},
 		MisreadOption: {
 			Severity: Warning, Title: "an option does not have the intended effect",
