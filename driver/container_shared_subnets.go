@@ -13,6 +13,9 @@ import (
 // A container on two bridges publishes its ports on one of them. It would reply to a client on the other one directly,
 // past the host that has to undo the DNAT. So the host masquerades such clients, and applies the policy of the network
 // that they share with the container.
+//
+// An element names the subnet, the bridge and the container's published address. So a client that only routes through
+// that bridge keeps its source, and nobody elsewhere gets the gateway's address by forging a source in the subnet.
 
 // sharedSubnet is a subnet on another bridge of a container.
 type sharedSubnet struct {

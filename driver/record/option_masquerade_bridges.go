@@ -1,7 +1,7 @@
 package record
 
 // OptionMasqueradeBridges makes a network's published ports see clients on the host's other bridges as Docker's do: at
-// the gateway's address.
+// the gateway's address. It is accepted where it changes nothing, so that a moved project can add egress=engine.
 const OptionMasqueradeBridges = "masquerade_bridges"
 
 // ReplyBridges is the stored form of masquerade_bridges=true, which masquerades some of the clients that [ReplySame]

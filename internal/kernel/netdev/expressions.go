@@ -67,7 +67,8 @@ func set(to uint32, data ...byte) expr.Any {
 }
 
 // linkIndex loads an interface index, from a counter that has only this value. nft would save a constant as the link's
-// name, and refuse the whole file at boot, when the link is missing.
+// name, and refuse the whole file at boot, when the link is missing. After a boot, a saved index may be another link's.
+// That does no harm: the rule matches only LAN containers' packets for the host, and is replaced before a container starts.
 func linkIndex(to uint32, index int) expr.Any {
 	return &expr.Numgen{Register: register(to), Type: unix.NFT_NG_INCREMENTAL, Modulus: 1, Offset: uint32(index)}
 }
