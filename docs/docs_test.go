@@ -64,6 +64,9 @@ func TestDocsNameOnlyExistingPaths(t *testing.T) {
 	path := regexp.MustCompile("`((?:cmd|contrib|docs|driver|e2e|examples|hack|internal|ipam|overlay)/[a-z0-9_./-]+)`")
 	for page, text := range pages(t) {
 		for _, m := range path.FindAllStringSubmatch(text, -1) {
+			if page == "docs/design/formats.md" && strings.HasPrefix(m[1], "ipam/") {
+				continue // a stored key, not a path
+			}
 			if _, err := os.Stat(filepath.Join("..", m[1])); err != nil {
 				t.Errorf("%s: there is no %s", page, m[1])
 			}
