@@ -46,6 +46,11 @@ var (
 
 // TestBystandersNoticeOnlyAllowedDifferences records a host and its switch port without weft. It compares that record
 // after the README's examples, after a restart of the network manager, and after weft is uninstalled.
+//
+// The record has leases, addresses, names at the router and in mDNS, default routes, resolver, wait-online, what the
+// host forwards, and the kinds of frames at its switch port. Each comparison also watches the idle port. Before
+// landing, the host runs systemd-networkd. The nightly run adds NetworkManager, dhcpcd, ConnMan and ifupdown2, and
+// longer idle periods.
 func TestBystandersNoticeOnlyAllowedDifferences(t *testing.T) {
 	t.Parallel()
 	if harness.Suite.Version.Major < 29 {

@@ -27,6 +27,19 @@ var (
 
 // TestMigrateRefusesOrKeepsEveryPathUnderGeneratedRules applies administrators' rules to a host. Either weft migrate --yes
 // refuses, or no path changes. The commands that its plan prints must end the differences.
+//
+// The probes use TCP, over IPv4 and IPv6. They go from the LAN, from behind the default route and from another bridge
+// to published ports and to the containers' own addresses. From the containers, they go to those peers, to a sibling
+// and to the gateway. isExempt in package adminrules has the differences that do not count. In every fifth set, the
+// firewall also sees the packets between siblings, as with br_netfilter.
+//
+// A move takes seconds. So the host has a twin of Docker's network on weft, and the test compares the two. The test
+// really moves the network if --yes would go on, and the twin differs, a rule names a container's address, or the plan
+// gives the new bridge a name.
+//
+// A refusal counts as false if no probe differs. Many of these refusals are true for another port or client, after a
+// boot, or for a bridge with another name than the twin's. The test fails if more than a tenth of the sets get a false
+// refusal.
 func TestMigrateRefusesOrKeepsEveryPathUnderGeneratedRules(t *testing.T) {
 	t.Parallel()
 	onlyWithCurrentDrivers(t)

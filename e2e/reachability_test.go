@@ -46,6 +46,11 @@ var (
 
 // TestEveryPathMatchesDocker lets the host, its containers and the devices around it try every address and port, with
 // Docker's drivers and with weft's.
+//
+// The host is that of internal/reachability/layout.go. Each variant of the drivers is a subtest, with a further subtest
+// for each condition of the host, such as bridge netfilter. A failure lists the wrong paths in groups, as OPEN, CLOSED,
+// OTHER SOURCE or OTHER SERVER. The test also checks that weft explain does not contradict one open and one closed path
+// of each kind.
 func TestEveryPathMatchesDocker(t *testing.T) {
 	t.Parallel()
 	onlyWithCurrentDrivers(t)

@@ -13,4 +13,15 @@
 // Plugin, kernel and DHCP server are always real. The [Way] says whether the engine is, or whether the test makes
 // Docker 29's calls itself. Files that begin with cluster_ and swarm_ have the models and runners for several hosts,
 // and those with pinned_ the differences of engines before Docker 29.
+//
+// On one host, the name of each running container must also be bound to the address that it has. There, every third
+// seed (1, 4, 7, …) has projects that come and go. The others have a LAN where time passes, devices take addresses,
+// routers, prefixes and cards change, the owner chooses other names and addresses, and weft is upgraded from the last
+// release. The router is dnsmasq in five configurations. Time passes only in the quick way: the test ages the router's
+// lease file, and sets internal/clock ahead. No history has a router that pings, a switch that limits ARP, or a card
+// that joins a bridge: other tests cover these.
+//
+// The ways quick and cluster also set the date back and forward, by an hour or a year, at random places of each
+// history. In a cluster, that happens on all hosts at once, and single hosts fall 45 minutes behind. No test sets the
+// machine's clock: the plugin reads both offsets from the file that WEFT_TEST_CLOCK names.
 package guarantees
