@@ -33,7 +33,7 @@ func upgradeSwarmLeader(t *testing.T, commit string) {
 	one.InitSwarm(t)
 	two.JoinSwarm(t, one, "worker")
 	one.Must(t, "plugin", "rm", harness.PluginName) // The engine's prepared data root already has the plugin installed.
-	runCodeBlock(t, one, "../docs/install.md", "docker plugin create", packBundle(t, one, harness.Suite.Bundle, release.Version))
+	runCodeBlock(t, one, "../docs/install.md", "docker plugin create", packBundle(t, one, harness.Suite.Bundle))
 	one.WaitPlugin(t)
 	one.WeftNetwork(t, "net1")
 	one.Must(t, "network", "rm", "net1")
@@ -85,9 +85,9 @@ func upgradeSwarmLeader(t *testing.T, commit string) {
 }
 
 // packBundle packs a plugin bundle into a release archive and returns the archive's path.
-func packBundle(tb testing.TB, e *harness.Engine, bundle, version string) string {
+func packBundle(tb testing.TB, e *harness.Engine, bundle string) string {
 	tb.Helper()
-	file := filepath.Join(e.Dir, "weft-plugin-"+version+"-amd64.tar.gz")
+	file := filepath.Join(e.Dir, "weft-plugin-"+release.Version+"-amd64.tar.gz")
 	if _, err := harness.Output(exec.Command("../hack/bundle.sh", bundle, file)); err != nil {
 		tb.Fatal(err)
 	}

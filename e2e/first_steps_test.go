@@ -12,7 +12,6 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/release"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -121,7 +120,7 @@ func newPageReader(t *testing.T, page string) *pageReader {
 	t.Helper()
 	all, router := newReaderHosts(t, 2)
 	r := &pageReader{t: t, one: all[0], two: all[1], router: router, blocks: commandBlocks(t, page)}
-	bundle := packBundle(t, r.one, harness.Suite.Bundle, release.Version)
+	bundle := packBundle(t, r.one, harness.Suite.Bundle)
 	for _, e := range all {
 		runScript(t, e, "ln "+bundle+" .")
 	}

@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/release"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -96,7 +95,7 @@ type scriptDesk struct {
 func newScriptDesk(t *testing.T, all harness.Members) scriptDesk {
 	t.Helper()
 	d := scriptDesk{t, all, filepath.Join(all[0].Dir, "desk")}
-	bundle := packBundle(t, all[0], harness.Suite.Bundle, release.Version)
+	bundle := packBundle(t, all[0], harness.Suite.Bundle)
 	runScript(t, all[0], fmt.Sprintf("mkdir %s; ln %s %[1]s", d.dir, bundle))
 	return d
 }

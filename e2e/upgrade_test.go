@@ -37,7 +37,7 @@ func upgradeUnderTraffic(t *testing.T, commit string) {
 	current := buildBundle(t, e, release.Version)
 	pushPlugin(t, e, hub+"/weft:1.0.0", earlier)
 	pushPlugin(t, e, hub+"/weft:"+release.Version, current)
-	file := packBundle(t, e, current, release.Version)
+	file := packBundle(t, e, current)
 	begin := time.Now()
 	typeCommands(t, e, "../docs/install.md", "docker plugin install", hub, "1.0.0")
 	e.WaitPlugin(t)
