@@ -81,7 +81,7 @@ func TestDoctorCuresGatewayOfEarlierNetwork(t *testing.T) {
 	e.Must(t, "plugin", "enable", harness.PluginName)
 	e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
 	old := e.LAN.DHCPHost(t)
-	typeOnHost(t, e, "weft network create lan --lan")
+	typeOnHost(t, e, earlier+"/rootfs/weft network create lan --lan") // Today's command needs today's plugin.
 	old.Stop()
 	second := harness.LAN{Client: e.LAN.Station(t, "router", newRouter4+"/24")}
 	second.DHCP(t, "lan0", newRouter4, "198.51.100.160", "198.51.100.191")
