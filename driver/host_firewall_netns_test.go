@@ -213,7 +213,7 @@ func TestDocumentedRulesOpenNftablesDropPolicy(t *testing.T) {
 	w.wantReached("documented", true, slices.Concat(forwarded, own)...)
 	proxied := w.proxied()
 	w.wantReached("input, through the plugin", false, proxied)
-	w.documented("are the host's own; for port 8080:")
+	w.documented("For port 8080, type:")
 	w.wantReached("input as documented, through the plugin", true, proxied)
 }
 
