@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/weftnet/weft/internal/store"
@@ -358,4 +359,22 @@ func nothingLeft(t *testing.T, all []*testHost) {
 			t.Errorf("left on %s: %v, %v", h.name, left, err)
 		}
 	}
+}
+
+// The last address of a pool is bound to a name, and the deletion of that binding is lost on its way to etcd.
+func TestFullSharedPoolReusesBoundAddressAfterLostDeletion(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		faults := &faultyCluster{cluster: newMemoryCluster(), at: -1}
+		all := []*testHost{newHost(t, "alpha", faults)}
+		expect(t, all, `
+			alpha: pool local 10.44.0.0/30 space=blue -> space=blue,10.44.0.0/30
+			alpha: gw space=blue,10.44.0.0/30 -> 10.44.0.1/30
+			alpha: addr space=blue,10.44.0.0/30 for db -> 10.44.0.2/30
+			alpha: free space=blue,10.44.0.0/30 10.44.0.2 -> ok`)
+		synctest.Wait() // until the event of the release has arrived
+		faults.failNext("uncertain before")
+		expect(t, all, `alpha: addr space=blue,10.44.0.0/30 for web -> 10.44.0.2/30`)
+		all[0].knowsNames("web 10.44.0.2")
+	})
 }

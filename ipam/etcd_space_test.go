@@ -1013,13 +1013,16 @@ func TestSharedSpaceMatchesModelUnderCrashes(t *testing.T) {
 	t.Parallel()
 	check := func(r *rapid.T) {
 		t, m := round{t, r}, newMemoryCluster()
-		id, _ := space.Parse("space=blue,10.44.0.0/28")
+		// The smaller pool is often full, and the larger one seldom.
+		subnet := netip.MustParsePrefix(rapid.SampledFrom([]string{"10.44.0.0/29", "10.44.0.0/28"}).Draw(r, "subnet"))
+		size := 1<<(32-subnet.Bits()) - 2
+		id, _ := space.Parse("space=blue," + subnet.String())
 		var all []*testHost
 		var shakes []*faultyCluster
 		for _, name := range []string{"alpha", "beta", "gamma"} {
 			s := &faultyCluster{cluster: m, at: -1}
 			h := newLimitedHost(t, name, s, 0)
-			if got := h.do("pool local 10.44.0.0/28 space=blue"); got != id.String() {
+			if got := h.do("pool local " + subnet.String() + " space=blue"); got != id.String() {
 				r.Fatal(got)
 			}
 			all, shakes = append(all, h), append(shakes, s)
@@ -1030,7 +1033,7 @@ func TestSharedSpaceMatchesModelUnderCrashes(t *testing.T) {
 		clear := true // clear is true while no crash has stranded an address
 		host := rapid.IntRange(0, 2)
 		address := rapid.Custom(func(r *rapid.T) netip.Addr {
-			return netip.AddrFrom4([4]byte{10, 44, 0, byte(rapid.IntRange(1, 14).Draw(r, "address"))})
+			return netip.AddrFrom4([4]byte{10, 44, 0, byte(rapid.IntRange(1, size).Draw(r, "address"))})
 		})
 		ask := func(r *rapid.T, want netip.Addr) {
 			n := host.Draw(r, "host")
@@ -1064,7 +1067,7 @@ func TestSharedSpaceMatchesModelUnderCrashes(t *testing.T) {
 			}
 			// The uncertain write may have been for an address that is bound to another name. The host then does not
 			// know who has that address, even if its next attempt has succeeded with another one.
-			nearlyFull := len(owner)+len(bound) > 10
+			nearlyFull := len(owner)+len(bound) > size-4
 			for other, b := range bound {
 				_, held := owner[b]
 				if crash != "" && other != name && !held && (b == want || !want.IsValid() && nearlyFull) {
@@ -1094,7 +1097,7 @@ func TestSharedSpaceMatchesModelUnderCrashes(t *testing.T) {
 				if !doubtful[name] && !second {
 					bound[name] = a.Addr()
 				}
-			case clear && want.IsValid() && !taken, clear && !want.IsValid() && len(owner) < 14:
+			case clear && want.IsValid() && !taken, clear && !want.IsValid() && len(owner) < size:
 				r.Fatalf("%v on %d: refused: %v", want, n, err)
 			}
 		}

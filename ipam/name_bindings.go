@@ -258,6 +258,8 @@ func (i *IPAM) forgetNames(ctx context.Context, p *pool, lost []allocator.Bindin
 // dropName deletes the record of a binding.
 func (i *IPAM) dropName(ctx context.Context, p *pool, b allocator.Binding) error {
 	if p.Shared() {
+		ctx, cancel := i.withClusterTimeout(ctx, p.Pool)
+		defer cancel()
 		return i.shared.RemoveName(ctx, p.Pool, b)
 	}
 	return i.store.DeleteName(ctx, p.Pool, b.Name)

@@ -212,7 +212,7 @@ func (cl *Client) rewrite(ctx context.Context, r store.Record, c Claim) error {
 }
 
 // RemoveName removes a name from the claim to the address that it keeps. If no host holds the address,
-// it deletes the claim.
+// it deletes the claim. It repeats a write whose outcome is unknown, because the caller may need the address next.
 func (cl *Client) RemoveName(ctx context.Context, k space.Pool, b allocator.Binding) error {
 	for {
 		r, err := cl.store.Get(ctx, claimKey(k, b.Address))
@@ -233,6 +233,9 @@ func (cl *Client) RemoveName(ctx context.Context, k space.Pool, b allocator.Bind
 		default:
 			c.Owner = ""
 			err = cl.rewrite(ctx, r, c.Claim)
+		}
+		if errors.Is(err, store.ErrUncertain) && supervise.Sleep(ctx, pauseTime) {
+			continue
 		}
 		if !errors.Is(err, store.ErrConflict) {
 			return err
