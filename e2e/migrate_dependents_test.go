@@ -85,13 +85,13 @@ func (u hostUser) movesAmongOthers(command string) {
 	u.runs("neighbor --hostname neighbor --network back", clientOf("db:80"))
 	u.runs("sidecar --network container:neighbor", "exec /probe serve tcp:81")
 	u.runs("local --network host", clientOf("127.0.0.1:5432"))
-	u.runs("stopped --network back", "trap 'exit 1' USR1; while :; do sleep 0.1; done")
+	u.runs("stopped --network back --stop-signal USR1", "trap 'exit 1' USR1; while :; do sleep 0.1; done")
 	u.runs("crashed", untilCued)
 	u.runs("unrelated", "exec /probe serve tcp:80")
 	unrelated, db := u.docker(u.t, "ps -q --no-trunc -f name=unrelated"), u.docker(u.t, "ps -q --no-trunc -f name=^db$")
 	before, dbBefore := u.inspections(unrelated), u.inspections(db)
 
-	meanwhile := "docker stop -s USR1 stopped >/dev/null; docker wait neighbor local >/dev/null; " + u.cue("crashed")
+	meanwhile := "docker stop stopped >/dev/null; docker wait neighbor local >/dev/null; " + u.cue("crashed")
 	out := u.whileStopped(meanwhile).weft(u.t, command)
 	if more := u.inspections(unrelated) - before; more > 0 || u.inspections(db) == dbBefore {
 		u.t.Errorf("the log has %d inspections of an unrelated container, or none of db", more)
