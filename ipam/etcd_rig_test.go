@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"runtime"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/store/etcdtest"
 	"github.com/weftnet/weft/internal/supervise"
+	"github.com/weftnet/weft/ipam/internal/etcdclaims"
 )
 
 // memoryCluster is an in-memory cluster store that behaves like store.Etcd and works under testing/synctest.
@@ -92,6 +94,19 @@ func (m *memoryCluster) publish(e store.Event) store.Record {
 	close(m.changed)
 	m.changed = make(chan struct{})
 	return e.Record
+}
+
+// addressesEverClaimed counts the addresses that have a claim, or have had one.
+func (m *memoryCluster) addressesEverClaimed() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	claimed := map[netip.Addr]bool{}
+	for _, e := range m.events {
+		if _, a, _ := etcdclaims.ParseKey(e.Key); a.IsValid() {
+			claimed[a] = true
+		}
+	}
+	return len(claimed)
 }
 
 func (m *memoryCluster) List(ctx context.Context, prefix string) (list []store.Record, err error) {

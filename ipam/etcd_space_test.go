@@ -1060,6 +1060,7 @@ func TestSharedSpaceMatchesModelUnderCrashes(t *testing.T) {
 				})
 			}
 			_, second := owner[binding]
+			allUsedOnce := m.addressesEverClaimed() == size // until then, weft chooses no address that is bound to a name
 			a, _, err := all[n].requestAddress(t.Context(), addressRequest{id: id, want: want, kind: k, name: name})
 			if err != nil && crash != "" { // the write may have reached the store, and may be undone later
 				doubtful[name] = true
@@ -1067,10 +1068,9 @@ func TestSharedSpaceMatchesModelUnderCrashes(t *testing.T) {
 			}
 			// The uncertain write may have been for an address that is bound to another name. The host then does not
 			// know who has that address, even if its next attempt has succeeded with another one.
-			nearlyFull := len(owner)+len(bound) > size-4
 			for other, b := range bound {
 				_, held := owner[b]
-				if crash != "" && other != name && !held && (b == want || !want.IsValid() && nearlyFull) {
+				if crash != "" && other != name && !held && (b == want || !want.IsValid() && allUsedOnce) {
 					doubtful[other] = true
 					delete(bound, other)
 				}
