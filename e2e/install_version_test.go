@@ -43,6 +43,7 @@ func TestInstallKeepsNewerPlugin(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), refusal) {
 		t.Fatalf("install over a disabled plugin: %v", err)
 	}
+	h.Must(t, "plugin", "enable", harness.PluginName) // The final check takes a disabled plugin for a crashed one.
 }
 
 func TestOldPluginIsUpgradedOnlyWithStoppedContainers(t *testing.T) {
