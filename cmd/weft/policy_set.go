@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/remedy"
+	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -90,9 +91,26 @@ func (p program) applyPolicy(ctx context.Context, find func() (string, error), c
 		h, _ := p.fetchStatus(ctx, socket) // The policy is already set, so if the status request fails, only the note is omitted.
 		notes += closedPortsNote(h.RemovedNetworkPorts, n.ID) + restartNote(n, h.Endpoints) + c.otherHostsNote(n)
 	}
-	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: policy %s\n%s\n%s\n%s",
-		n.Title(), c.outcome("updated"), notes, compose.PolicyReason, compose.PolicyOptions(c.after))
+	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: policy %s\n%s\n%s",
+		n.Title(), c.outcome("updated"), notes, c.lifetimeNote(req))
 	return err
+}
+
+// lifetimeNote says how long the new policy lasts, and how to keep it in a Compose file. req has what Docker knows of
+// the network.
+func (c policyChange) lifetimeNote(req daemon.PolicyRequest) string {
+	note, where := "", ""
+	if c.network.VNI != 0 {
+		note = "While any host has this network, this policy stays, also where you create the network with other options.\n"
+		where = " from all hosts"
+	}
+	dockerAnswered := req.Containers != nil
+	if dockerAnswered && req.Project == "" && !swarm.IsNetwork(req.Network) {
+		return note + "If you remove the network" + where + " and create it again, set this policy again.\n"
+	}
+	return note + "Once `docker compose down` has removed the network" + where + ", this policy returns only if it opens nothing\n" +
+		"that the Compose file closes, and weft recognizes the network: see `weft policy set --help`.\n" +
+		compose.PolicyAdvice + "\n" + compose.PolicyOptions(c.after)
 }
 
 // outcome returns "unchanged" if all hosts had the policy already, and otherwise the word for an update.

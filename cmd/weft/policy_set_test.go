@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 )
 
@@ -58,5 +61,41 @@ func TestPolicySetDryRunShowsChangesAndRefusals(t *testing.T) {
 	}
 	if out, _ := x.command("policy", "show", servetest.HexID("shop")); !strings.Contains(out, "# from the options of the network") {
 		t.Errorf("after the dry runs: %s", out)
+	}
+}
+
+func TestPolicySetSaysHowLongThePolicyLasts(t *testing.T) {
+	const (
+		staysOnOverlay = "While any host has this network, this policy stays"
+		composeLines   = "driver_opts:\n      policy: closed\n"
+	)
+	answered := map[string][]string{}
+	for name, c := range map[string]struct {
+		network     matrix.Network
+		request     daemon.PolicyRequest
+		wantCompose bool
+	}{
+		"bridge of Compose":       {request: daemon.PolicyRequest{Project: "shop", Containers: answered}, wantCompose: true},
+		"overlay of Compose":      {matrix.Network{VNI: 7}, daemon.PolicyRequest{Project: "shop", Containers: answered}, true},
+		"bridge without Compose":  {request: daemon.PolicyRequest{Containers: answered}},
+		"overlay without Compose": {network: matrix.Network{VNI: 7}, request: daemon.PolicyRequest{Containers: answered}},
+		"network of a swarm":      {request: daemon.PolicyRequest{Network: strings.Repeat("s", 25), Containers: answered}, wantCompose: true},
+		"Docker did not answer":   {wantCompose: true},
+	} {
+		note := policyChange{network: c.network, after: policy.Policy{Closed: true}}.lifetimeNote(c.request)
+		isOverlay := c.network.VNI != 0
+		if strings.Contains(note, staysOnOverlay) != isOverlay || strings.Contains(note, composeLines) != c.wantCompose {
+			t.Errorf("%s:\n%s", name, note)
+		}
+	}
+}
+
+// An overlay of 1.3.0 gets egress=driver at a restart, or by other steps. Only doctor knows which.
+func TestBypassedLimitsLeadToDoctor(t *testing.T) {
+	for rules, want := range map[string]bool{"policy=closed": true, "deny web -> db": false} {
+		note := engineEgressNote(matrix.Network{EngineEgress: true, Policy: rules})
+		if strings.Contains(note, "weft doctor") != want {
+			t.Errorf("%s: %s", rules, note)
+		}
 	}
 }

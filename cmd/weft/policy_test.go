@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/testutil/servetest"
@@ -59,10 +58,7 @@ func TestPolicySetReportsOpenedPolicyAndEgress(t *testing.T) {
 			t.Fatal(err)
 		}
 		out, _ := x.command("policy", "set", servetest.HexID("shop"), file)
-		out, lines, _ := strings.Cut(out, "\n"+compose.PolicyReason)
-		if !strings.Contains(lines, "driver_opts:\n      policy: ") {
-			t.Errorf("weft policy set, %s: the lines for the Compose file are %q", c.text, lines)
-		}
+		out, _, _ = strings.Cut(out, "\nIf you remove the network")
 		if _, remark, _ := strings.Cut(out, "\n"); remark != c.want {
 			t.Errorf("weft policy set, %s: %s\nwant %s", c.text, out, c.want)
 		}

@@ -11,10 +11,6 @@ import (
 // PolicyAdvice introduces the lines of [PolicyOptions].
 const PolicyAdvice = "To keep the policy, give the network these options in the Compose file, in place of its earlier policy:"
 
-// PolicyReason says why a policy belongs in the Compose file, and where.
-const PolicyReason = "After `docker compose down` and `up`, this policy returns only if it opens nothing that the Compose\n" +
-	"file closes, and weft recognizes the network: see `weft policy set --help`.\n" + PolicyAdvice
-
 // PolicyOptions returns the lines that give a network a policy, indented as below the network's name.
 func PolicyOptions(p policy.Policy) string {
 	var b strings.Builder

@@ -110,7 +110,7 @@ func containerKinds() map[Code]Kind {
 		},
 		PolicyTemporary: {
 			Severity: Note, Title: "a policy is not in its network's options",
-			Follows: "when the network is removed and created again, the policy returns only if it opens nothing and weft recognizes the network",
+			Follows: "once no host has the network, the policy returns only if it opens nothing and weft recognizes the network",
 			Do:      "write the policy into the network's options",
 		},
 		EgressGatewayBypassed: {
@@ -151,8 +151,9 @@ func containerKinds() map[Code]Kind {
 		},
 		PolicyBypassed: {
 			Severity: Error, Title: "traffic with the outside bypasses a policy that limits it",
-			Follows: "published ports are open to all clients, and the containers may reach the host, the LAN and the internet",
-			Do:      "docker restart CONTAINER",
+			Follows: "the policy does not apply to published ports, or to traffic with the host, the LAN and the internet; " +
+				"before you change that, allow what must pass",
+			Do: "docker restart CONTAINER",
 		},
 		AddressStranded: {
 			Severity: Note, Title: "an address is assigned, but no endpoint has it",
