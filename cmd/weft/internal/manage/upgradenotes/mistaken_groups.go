@@ -13,7 +13,8 @@ func findMistakenGroups(f Facts) (notes []string) {
 		typed.Allow, _ = policy.ParseRules(n.Options["allow"]) // An absent option yields no rules.
 		typed.Deny, _ = policy.ParseRules(n.Options["deny"])
 		if err := typed.CheckGroupNames(); err != nil {
-			notes = append(notes, fmt.Sprintf("%s keeps running, but is refused when you create it again. Edit its option %v", subject(n), err))
+			notes = append(notes, fmt.Sprintf("%s keeps running, but Compose and docker network create refuse its options from now on. "+
+				"Correct this rule where you create the network, and with weft policy set: %v", subject(n), err))
 		}
 	}
 	return notes
