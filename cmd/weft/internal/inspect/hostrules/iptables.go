@@ -10,17 +10,27 @@ import (
 // permittingTargets let a packet go on.
 var permittingTargets = []string{"ACCEPT", "RETURN", "LOG", "NFLOG", "MASQUERADE", "SNAT", "DNAT", "TCPMSS"}
 
-// ParseIptables parses the output of iptables-save.
-func ParseIptables(program, text string) (list []Rule) {
+// ParseIptables returns the rules of a host's listings that are not Docker's. It needs all listings at once: Docker
+// 20.10 isolates a bridge without IPv6 in ip6tables too, and only iptables shows that the bridge is Docker's.
+func ParseIptables(listings ...IptablesListing) (list []Rule) {
 	var dockers DockerRules
-	dockers.Learn(text)
+	for _, listing := range listings {
+		dockers.Learn(listing.Text)
+	}
+	for _, listing := range listings {
+		list = append(list, listing.rulesExcept(&dockers)...)
+	}
+	return list
+}
+
+func (l IptablesListing) rulesExcept(dockers *DockerRules) (list []Rule) {
 	table, written := "filter", Copies{}
-	for line := range strings.SplitSeq(text, "\n") {
+	for line := range strings.SplitSeq(l.Text, "\n") {
 		if name, found := strings.CutPrefix(line, "*"); found {
 			table = name
 		}
 		if strings.HasPrefix(line, "-A ") && (!dockers.Owns(table, line) || written.IsCopy(table, line)) {
-			place := strings.TrimSuffix(program+" -t "+table, " -t filter")
+			place := strings.TrimSuffix(l.Program+" -t "+table, " -t filter")
 			list = append(list, iptablesRule(place, line))
 		}
 	}

@@ -76,10 +76,10 @@ func (rs *Rules) readIptables(ctx context.Context) string {
 		for _, listing := range rs.listIptables(ctx, family) {
 			listing.Text = onOneLine(iptablesText, listing.Text)
 			rs.Iptables = append(rs.Iptables, listing)
-			rs.List = append(rs.List, ParseIptables(listing.Program, listing.Text)...)
 			saved.WriteString(listing.Text)
 		}
 	}
+	rs.List = append(rs.List, ParseIptables(rs.Iptables...)...)
 	return saved.String()
 }
 

@@ -120,7 +120,7 @@ func TestIptablesRulesThatStopMatchingAreNamed(t *testing.T) {
 		"-i eth0 -o br-+ -j DROP\n-A DOCKER-USER -i eth1 -o wfb+ -j DROP":     {"Opens:"},
 	} {
 		p := livePlan(t, plainProject, nil)
-		p.rules.List = hostrules.ParseIptables("iptables", ofDocker+rules)
+		p.rules.List = iptablesRules(ofDocker + rules)
 		wantPlanned(t, p, want...)
 	}
 }
@@ -141,7 +141,7 @@ func TestNftablesRulesThatStopMatchingAreNamed(t *testing.T) {
 
 func TestNewSubnetOutsideWiderRuleOpens(t *testing.T) {
 	p := livePlan(t, plainProject, nil)
-	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d 172.16.0.0/12 -j DROP\n-A DOCKER-USER -d 10.0.0.0/8 -j DROP")
+	p.rules.List = iptablesRules("-A DOCKER-USER -d 172.16.0.0/12 -j DROP\n-A DOCKER-USER -d 10.0.0.0/8 -j DROP")
 	for subnet, want := range map[string]bool{"172.16.0.0/24": false, "10.0.0.0/24": false, "192.168.0.0/24": true} {
 		now := compare.Network{Driver: "weft"}
 		now.IPAM.Config = []compare.Pool{{Subnet: subnet}}
@@ -158,7 +158,7 @@ func TestEngineEgressDoesNotEscapeFirewallRules(t *testing.T) {
 		bridge := compare.Network{Driver: "bridge"}
 		bridge.IPAM.Config = []compare.Pool{{Subnet: "192.168.0.0/20"}}
 		p.networks[compare.GatewayBridge] = bridge
-		p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER "+condition+" -j DROP")
+		p.rules.List = iptablesRules("-A DOCKER-USER " + condition + " -j DROP")
 		wantPlanned(t, p, "would lose the firewall rules")
 	}
 }

@@ -32,7 +32,7 @@ func TestServicesKeepTheirAddressesIfARuleNamesOne(t *testing.T) {
 	} {
 		p := livePlan(t, "services: {web: {}, db: {}}", nil)
 		p.containers = []engine.Container{replicaAt(t, "web", 1, "172.18.0.3"), replicaAt(t, "db", 1, "172.18.0.4")}
-		p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER "+condition+" -j ACCEPT")
+		p.rules.List = iptablesRules("-A DOCKER-USER " + condition + " -j ACCEPT")
 		wantPlanned(t, p, want...)
 	}
 }
@@ -43,21 +43,21 @@ func TestSecondMoveKeepsTheAddressesThatTheWayBackHasFixed(t *testing.T) {
 	web := replicaAt(t, "web", 1, "172.18.0.3")
 	web.Endpoints[0].IPAMConfig.IPv4Address = "172.18.0.3"
 	p.containers = []engine.Container{web}
-	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d 172.18.0.3/32 -j DROP")
+	p.rules.List = iptablesRules("-A DOCKER-USER -d 172.18.0.3/32 -j DROP")
 	wantPlanned(t, p, "ipv4_address: 172.18.0.3", "keep their addresses", "!Opens")
 }
 
 func TestJobGetsAnAddressThatNobodyNeeds(t *testing.T) {
 	p := livePlan(t, "services: {web: {}, job: {}, idle: {networks: {default: {ipv4_address: 172.18.0.4}}}}", nil)
 	p.containers = []engine.Container{replicaAt(t, "job", 1, ""), replicaAt(t, "web", 1, "172.18.0.3")}
-	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d 172.18.0.2/32 -j ACCEPT")
+	p.rules.List = iptablesRules("-A DOCKER-USER -d 172.18.0.2/32 -j ACCEPT")
 	wantPlanned(t, p, "job:\n    networks:\n      default:\n        ipv4_address: 172.18.0.5\n", "!idle")
 }
 
 func TestReplicasUnderARuleForAnAddressNeedConsent(t *testing.T) {
 	p := livePlan(t, "services: {web: {}}", nil)
 	p.containers = []engine.Container{replicaAt(t, "web", 1, "172.18.0.3"), replicaAt(t, "web", 2, "172.18.0.4")}
-	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d 172.18.0.3/32 -j ACCEPT")
+	p.rules.List = iptablesRules("-A DOCKER-USER -d 172.18.0.3/32 -j ACCEPT")
 	wantPlanned(t, p, "Opens: another container of shop_default may get an address", "make each replica of web a service", "!ipv4_address: ")
 }
 
@@ -75,7 +75,7 @@ func TestBridgeGetsANameThatTheRulesMatch(t *testing.T) {
 		"-i br-+ -j ACCEPT\n-A DOCKER-USER ! -o lo -j ACCEPT": {named},
 	} {
 		p := livePlan(t, plainProject, nil)
-		p.rules.List = hostrules.ParseIptables("iptables", "-A INPUT "+rules)
+		p.rules.List = iptablesRules("-A INPUT " + rules)
 		wantPlanned(t, p, want...)
 	}
 }
@@ -83,13 +83,13 @@ func TestBridgeGetsANameThatTheRulesMatch(t *testing.T) {
 func TestBridgeOfAProjectThatIsDownGetsANameThatTheRulesMatch(t *testing.T) {
 	p := livePlan(t, plainProject, nil)
 	p.networks = nil
-	p.rules.List = hostrules.ParseIptables("iptables", "-A INPUT -i br-+ -j ACCEPT")
+	p.rules.List = iptablesRules("-A INPUT -i br-+ -j ACCEPT")
 	wantPlanned(t, p, "bridge.name: br-", "!bridge.name: br-\n", "!stops")
 }
 
 func TestBridgeStaysInFirewalldsZone(t *testing.T) {
 	p := livePlan(t, plainProject, nil)
-	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -o br-+ -j DROP")
+	p.rules.List = iptablesRules("-A DOCKER-USER -o br-+ -j DROP")
 	p.rules.Nftables = []hostrules.NftablesListing{{Table: "inet firewalld"}}
 	wantPlanned(t, p, "!bridge.name:", "outside firewalld's zone", "Opens:")
 }
@@ -98,7 +98,7 @@ func TestCompose1KeepsNoBridgeNameThatARollbackWouldLose(t *testing.T) {
 	for bridge, want := range (texts{"br-+": "bridge.name: br-", "br-0123456789ab": "Opens:"}) {
 		p := livePlan(t, plainProject, nil)
 		p.compose.v1 = true
-		p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -o "+bridge+" -j DROP")
+		p.rules.List = iptablesRules("-A DOCKER-USER -o " + bridge + " -j DROP")
 		wantPlanned(t, p, want)
 	}
 }
@@ -107,7 +107,7 @@ func TestLostRuleNamesTheServiceFirst(t *testing.T) {
 	for target, want := range (texts{"DROP": "Opens: web may reach", "ACCEPT": "Closes: web may no longer reach"}) {
 		p := livePlan(t, "services: {web: {}, db: {}}", nil)
 		p.containers = []engine.Container{replicaAt(t, "web", 1, "172.18.0.2"), replicaAt(t, "web", 2, "172.18.0.3"), replicaAt(t, "db", 1, "172.18.0.4")}
-		p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d 172.18.0.3/32 -j "+target)
+		p.rules.List = iptablesRules("-A DOCKER-USER -d 172.18.0.3/32 -j " + target)
 		wantPlanned(t, p, want)
 	}
 }
@@ -116,8 +116,13 @@ func TestKeptAddressesAreNotSaidToChange(t *testing.T) {
 	for address, want := range (texts{"172.18.0.3": "Host ports that", "172.19.0.3": "Addresses and host ports that"}) {
 		p := livePlan(t, "services: {web: {}}", nil)
 		p.containers = []engine.Container{replicaAt(t, "web", 1, "172.18.0.3")}
-		p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -d "+address+"/32 -j DROP")
+		p.rules.List = iptablesRules("-A DOCKER-USER -d " + address + "/32 -j DROP")
 		wantPlanned(t, p)
 		wantLastLine(t, p.describeContainers(), want)
 	}
+}
+
+// iptablesRules parses the lines of iptables-save.
+func iptablesRules(saved string) []hostrules.Rule {
+	return hostrules.ParseIptables(hostrules.IptablesListing{Program: "iptables", Text: saved})
 }

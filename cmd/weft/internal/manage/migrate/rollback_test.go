@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
@@ -73,7 +72,7 @@ func TestRollbackStartsOnlyWhatIsClosed(t *testing.T) {
 		p := livePlan(t, plainProject, nil)
 		p.baseline.Networks = p.networks
 		p.moving = []string{"shop_default"}
-		p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER "+c.rule+" -j DROP")
+		p.rules.List = iptablesRules("-A DOCKER-USER " + c.rule + " -j DROP")
 		now := compare.Network{ID: "1", Driver: c.driver}
 		now.IPAM.Config = []compare.Pool{{Subnet: c.subnet}}
 		check := func(context.Context) error { return p.checkClosed(compare.Networks{"shop_default": now}) }
@@ -92,7 +91,7 @@ func TestRollbackStartsOnlyWhatIsClosed(t *testing.T) {
 func TestRepairNamesRulesForTheOldBridge(t *testing.T) {
 	p := movedPlan(t, plainProject+onWeft, nil)
 	p.moving = []string{"shop_default"}
-	p.rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER -o wfb0123456789ab -j DROP")
+	p.rules.List = iptablesRules("-A DOCKER-USER -o wfb0123456789ab -j DROP")
 	wantPlanned(t, p, "Opens: the containers of shop_default", "stops matching")
 }
 

@@ -24,7 +24,7 @@ func TestMoveAndRollbackKeepWhatTheHostsRulesName(t *testing.T) {
 		p.move.Baseline.Networks = compare.Networks{"proxy": from.compared()}
 		p.options.Driver = "weft"
 		p.options.Services = []compare.Service{compare.ServiceOf(c)}
-		p.options.Rules.List = hostrules.ParseIptables("iptables", "-A DOCKER-USER "+rule)
+		p.options.Rules.List = iptablesRules("-A DOCKER-USER " + rule)
 		if err := p.planOnWeft(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -59,4 +59,9 @@ func TestKeptAddressesAreNotSaidToChange(t *testing.T) {
 	if got := strings.Join(p.notes, "\n"); strings.Contains(got, "Addresses") || !strings.Contains(got, "Host ports") {
 		t.Errorf("got %q, want a warning about host ports alone", got)
 	}
+}
+
+// iptablesRules parses the lines of iptables-save.
+func iptablesRules(saved string) []hostrules.Rule {
+	return hostrules.ParseIptables(hostrules.IptablesListing{Program: "iptables", Text: saved})
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/engine"
@@ -92,7 +91,7 @@ func TestRollbackRestoresBridgeNameThatRuleNeeds(t *testing.T) {
 		p := Plan{move: journal{From: network{ID: "0123456789abcdef", Name: "proxy", Driver: "bridge"}}}
 		p.move.Baseline.Networks = compare.Networks{"proxy": p.move.From.compared()}
 		p.options.Networks = []string{"proxy"}
-		p.options.Rules.List = hostrules.ParseIptables("iptables", rule)
+		p.options.Rules.List = iptablesRules(rule)
 		if got := p.original().Options[record.OptionBridgeName]; got != want {
 			t.Errorf("%s: got %q, want %q", rule, got, want)
 		}

@@ -1,0 +1,16 @@
+package hostrules
+
+import "testing"
+
+// Docker 20.10 with ip6tables writes these rules for a network without IPv6 whose bridge the user has named.
+func TestIsolationOfNamedBridgeInIp6tablesIsDockers(t *testing.T) {
+	ipv4 := IptablesListing{Program: "iptables", Text: "*filter\n-A FORWARD -o shop0 -j DOCKER\n"}
+	ipv6 := IptablesListing{Program: "ip6tables", Text: `*filter
+-A DOCKER-ISOLATION-STAGE-1 -i shop0 ! -o shop0 -j DOCKER-ISOLATION-STAGE-2
+-A DOCKER-ISOLATION-STAGE-2 -o shop0 -j DROP
+-A DOCKER-ISOLATION-STAGE-2 -o eth0 -j DROP
+`}
+	if rules := ParseIptables(ipv6, ipv4); len(rules) != 1 {
+		t.Errorf("got %v, want only the administrator's rule for eth0", rules)
+	}
+}
