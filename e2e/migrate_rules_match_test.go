@@ -141,7 +141,7 @@ func TestInterruptedStopStartsTheProjectWithItsAddresses(t *testing.T) {
 	e.InstallPlugin(t)
 	h := newRuledHost(t, e, "")
 	wantSame := h.admitsOnlyWeb()
-	h.composeProject = h.interferingAt(t, "compose*' stop'", "kill -INT $PPID")
+	h.composeProject = h.intercepting(t, "*' stop'", "kill -INT $PPID")
 	h.reads(h.isRefused("weft migrate"), "interrupted", "!stays stopped", "!undoing failed")
 	wantSame("after the rollback")
 }

@@ -78,19 +78,7 @@ func (p composeProject) useCompose(t *testing.T, program string) {
 // interfering returns the project with a docker command that runs a shell command before it removes a network.
 func (p composeProject) interfering(t *testing.T, command string) composeProject {
 	t.Helper()
-	return p.interferingAt(t, "'network rm '*", command)
-}
-
-// interferingAt is like interfering, for the calls of docker whose arguments match a pattern of the shell.
-func (p composeProject) interferingAt(t *testing.T, pattern, command string) composeProject {
-	t.Helper()
-	p.path = filepath.Join(p.e.Dir, "interfering")
-	script := "#!/bin/sh\nPATH=${PATH#*:}\ncase \"$*\" in " + pattern + ") " + command + ";; esac\nexec docker \"$@\"\n"
-	// A child process writes the script, because a parallel test could inherit the open file and make it busy.
-	if out, err := p.try("sh", "-c", `mkdir -p "$0" && printf %s "$1" >"$0/docker" && chmod +x "$0/docker"`, p.path, script); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	return p
+	return p.intercepting(t, "'network rm '*", command)
 }
 
 func (p composeProject) try(args ...string) (string, error) {

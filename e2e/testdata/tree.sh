@@ -45,7 +45,7 @@ golang)
 	for module in $(awk '$2 !~ /go.mod$/ {print $1 "@" $2}' go.sum | sed 's/[[:upper:]]/!\L&/g'); do
 		[ ! -d "$cache/$module" ] || cp -R --parents "$cache/$module" "$root"
 	done
-	find "$cache/cache/download" -name '*.mod' -o -name '*.info' -o -name '*.ziphash' | xargs cp --parents -t "$root"
+	find "$cache/cache/download" -type f \( -name '*.mod' -o -name '*.info' -o -name '*.ziphash' \) | xargs cp --parents -t "$root"
 	printf 'GOMODCACHE=%s\nGOCACHE=/tmp/go\nGOPROXY=off\n' "$cache" >"$root/usr/local/go/go.env"
 	;;
 host)
