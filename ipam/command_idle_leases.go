@@ -29,9 +29,9 @@ func (i *IPAM) commandForgetWithLeases(ctx context.Context, o Order) (string, er
 		wasPinned := slices.ContainsFunc(ended, func(pin pins.Pin) bool { return pin.Address == l.Address })
 		named := o.Name != "" && l.name() == o.Name || l.Address == o.Address
 		if (named || wasPinned) && o.matchesPool(l.from) && l.Releasable && !i.isFixed(l) {
-			i.endIdle(ctx, l)
+			failed := i.endIdle(ctx, l)
 			i.dhcp.AwaitRelease(ctx, l.Address)
-			done += fmt.Sprintf("\nthe lease of %s is released at the DHCP server", l.Address)
+			done += fmt.Sprintf("\nthe lease of %s %s", l.Address, releaseOutcome(failed))
 		}
 	}
 	if i.forgetDisplaced(ctx, o.Name, o.Pool) && done == "" {
@@ -42,6 +42,14 @@ func (i *IPAM) commandForgetWithLeases(ctx context.Context, o Order) (string, er
 	}
 	i.forgetChosenMACs(ctx, func(_ string, chosen chosenMAC) bool { return chosen.Name == o.Name })
 	return strings.TrimSpace(done), nil
+}
+
+// releaseOutcome ends a sentence about a lease that a command has ended.
+func releaseOutcome(failed bool) string {
+	if failed {
+		return "may stay at the DHCP server until it expires, because the release failed; `weft logs` has the reason"
+	}
+	return "is released at the DHCP server"
 }
 
 // isFixed reports whether the address of an idle lease is pinned, or reserved for its name.
@@ -69,8 +77,8 @@ func (i *IPAM) commandReleaseRemoved(ctx context.Context, o Order) (string, erro
 			return "", fmt.Errorf("out of time after %d leases; repeat the command", len(lines))
 		}
 		l.Identity.Gone = true // port security would count all these MAC addresses at once
-		i.endIdle(ctx, l)
-		lines = append(lines, fmt.Sprintf("the lease of %s for %s is released at the DHCP server", l.Address, l.name()))
+		failed := i.endIdle(ctx, l)
+		lines = append(lines, fmt.Sprintf("the lease of %s for %s %s", l.Address, l.name(), releaseOutcome(failed)))
 	}
 	if len(lines) == 0 {
 		return "no removed container has a lease; `weft address forget NAME` releases that of a stopped one", nil

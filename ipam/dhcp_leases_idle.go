@@ -87,15 +87,20 @@ func (i *IPAM) leadsToLANOf(ctx context.Context, link string, p *pool) bool {
 // releaseIdle releases idle leases at their servers. Their records stay, so that a lost release can be repeated.
 func (i *IPAM) releaseIdle(ctx context.Context, idle []idleLease) {
 	for _, l := range idle {
-		p := cmp.Or(l.pool, i.successorOf(ctx, l))
-		if p == nil {
-			i.dhcp.ReleaseIdle(ctx, i.linkOfRemoved(ctx, l.from), l.Record)
-			continue
-		}
-		if in, _ := i.dhcp.Find(l.Address, p.leases.Beside); in == nil {
-			p.leases.ReleaseIdle(ctx, l.Record)
-		}
+		i.releaseAtServer(ctx, l)
 	}
+}
+
+// releaseAtServer releases one idle lease, unless a container on its LAN has the address by now.
+func (i *IPAM) releaseAtServer(ctx context.Context, l idleLease) (failed bool) {
+	p := cmp.Or(l.pool, i.successorOf(ctx, l))
+	if p == nil {
+		return i.dhcp.ReleaseIdle(ctx, i.linkOfRemoved(ctx, l.from), l.Record)
+	}
+	if in, _ := i.dhcp.Find(l.Address, p.leases.Beside); in != nil {
+		return false
+	}
+	return p.leases.ReleaseIdle(ctx, l.Record)
 }
 
 // clearWay releases the idle leases in the way of an address, and waits until the server can grant it.
@@ -126,13 +131,14 @@ func (i *IPAM) successorOf(ctx context.Context, l idleLease) *pool {
 }
 
 // endIdle releases an idle lease, and deletes its record. The name keeps its client and its preferred address.
-func (i *IPAM) endIdle(ctx context.Context, l idleLease) {
-	i.releaseIdle(ctx, []idleLease{l})
+func (i *IPAM) endIdle(ctx context.Context, l idleLease) (releaseFailed bool) {
+	releaseFailed = i.releaseAtServer(ctx, l)
 	if l.pool != nil {
 		l.pool.leases.ForgetIdle(ctx, l.Address)
-		return
+	} else {
+		i.clients.ForgetIdleLease(ctx, l.name(), l.from.Space, l.Address)
 	}
-	i.clients.ForgetIdleLease(ctx, l.name(), l.from.Space, l.Address)
+	return releaseFailed
 }
 
 // forgetInRemovedNetworks deletes the idle leases that removed networks have left of an address that is assigned anew,

@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -125,6 +126,16 @@ func TestForgetReleasesOnlyIdleLeases(t *testing.T) {
 	l.down(leasedPool, "10.77.0.102")
 	l.orderSays(Order{Do: "forget", Address: netip.MustParseAddr(secondLeased)}, "is released")
 	l.wantAtServer()
+}
+
+func TestForgetSaysThatReleaseHasFailed(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.runService("a", "", firstLeased)
+	l.server.mu.Lock()
+	l.server.releaseError = errors.New("the link has no carrier")
+	l.server.mu.Unlock()
+	l.orderSays(Order{Do: "forget", Name: "a"}, "the release failed")
+	l.wantAtServer(firstLeased)
 }
 
 func TestJobsDoNotFillServer(t *testing.T) {

@@ -43,6 +43,7 @@ type modelServer struct {
 	mask          int                   // prefix length of the leases; 0 means 24
 	alone         bool                  // alone gives the leases a /32 mask
 	offers        map[uint32]netip.Addr // offers reserved for their clients; if nil, the server reserves none
+	releaseError  error                 // the error of each release, if set
 	// forgetful makes the server ignore requests to renew a lease that it does not know.
 	forgetful bool
 	declined  int
@@ -216,6 +217,9 @@ func (s *modelServer) Release(ctx context.Context, _ string, st dhcp.Identity, l
 	return s.step(func() error {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		if s.releaseError != nil {
+			return s.releaseError
+		}
 		s.released++
 		if holder, leased := s.holder(l.Address.Addr()); leased && holder == st.IAID {
 			delete(s.leases, l.Address.Addr())

@@ -72,7 +72,7 @@ func (t *Table) UseIdle(key string, a netip.Addr, silence error) *Lease {
 
 // ReleaseIdle releases an idle lease at the server, unless a container has its address by now. The record stays,
 // because the server may miss the release.
-func (t *Table) ReleaseIdle(ctx context.Context, r Record) {
+func (t *Table) ReleaseIdle(ctx context.Context, r Record) (failed bool) {
 	// A client writes an offer to disk before requesting it, so this lock keeps that request from overtaking the release.
 	t.records.Lock()
 	defer t.records.Unlock()
@@ -84,15 +84,16 @@ func (t *Table) ReleaseIdle(ctx context.Context, r Record) {
 		t.saved[a] = saved
 	}
 	t.Unlock()
-	if !inUse {
-		t.manager.ReleaseIdle(ctx, t.link, r)
+	if inUse {
+		return false
 	}
+	return t.manager.ReleaseIdle(ctx, t.link, r)
 }
 
 // ReleaseIdle releases an idle lease at the server of a link.
-func (m *Manager) ReleaseIdle(ctx context.Context, link string, r Record) {
+func (m *Manager) ReleaseIdle(ctx context.Context, link string, r Record) (failed bool) {
 	r.Identity.Idle = true
-	m.end(ctx, link, &Lease{Record: r})
+	return m.end(ctx, link, &Lease{Record: r})
 }
 
 // AwaitRelease waits until a server can give an address that was just released to another client. Some servers would

@@ -94,15 +94,16 @@ func (t *Table) StopExtending(l *Lease) {
 func (t *Table) end(ctx context.Context, l *Lease) { t.manager.end(ctx, t.link, l) }
 
 // end is like [Table.end]. If the client has changed, the server may know either of its identities.
-func (m *Manager) end(ctx context.Context, link string, l *Lease) {
-	m.sendEnd(ctx, link, l)
+func (m *Manager) end(ctx context.Context, link string, l *Lease) (failed bool) {
+	failed = m.sendEnd(ctx, link, l)
 	if former, changed := m.formerIdentity(l.Record, l.Identity); changed {
-		m.sendEnd(ctx, link, &Lease{Record: former})
+		failed = m.sendEnd(ctx, link, &Lease{Record: former}) || failed
 	}
+	return failed
 }
 
-// sendEnd sends one release, or a decline after a conflict.
-func (m *Manager) sendEnd(ctx context.Context, link string, l *Lease) {
+// sendEnd sends one release, or a decline after a conflict. It logs the reason of a failure.
+func (m *Manager) sendEnd(ctx context.Context, link string, l *Lease) (failed bool) {
 	limit := releaseTime
 	if l.Lease.Address.Addr().Is4() {
 		limit = sendTime
@@ -113,9 +114,11 @@ func (m *Manager) sendEnd(ctx context.Context, link string, l *Lease) {
 	if l.Conflict {
 		send = m.Decline
 	}
-	if err := send(ctx, link, l.Identity, l.Lease); err != nil {
+	err := send(ctx, link, l.Identity, l.Lease)
+	if err != nil {
 		m.log.WithField("pool", l.Lease.Address.Masked().String()).WithError(err).Infof("releasing %s at the DHCP server failed", l.Lease.Address.Addr())
 	}
+	return err != nil
 }
 
 // Drop releases all leases of a pool that is deleted, as far as time allows, and deletes their
