@@ -183,13 +183,18 @@ func TestMigrateNamesTheBridgeSoThatRulesMatch(t *testing.T) {
 
 func TestMigrateRollsBackIfContainersAreCutOff(t *testing.T) {
 	t.Parallel()
+	faults := map[string]string{
+		"its gateway": dropOnWeft("input", "icmp type echo-request"),
+		"(web|db) on": `nft 'table bridge broken { chain guard { type filter hook forward priority 0; policy drop; }; }'`,
+	}
+	reached := "each other, their gateway"
+	if harness.Suite.Version.Major >= 26 { // Earlier engines do not say which DNS servers a container has.
+		faults["the DNS server"] = dropOnWeft("forward", "")
+		reached = "each other, the DNS server " + harness.NameServer + ", their gateway"
+	}
 	eachWayToMove(t, func(t *testing.T, h ruledHost) {
 		t.Helper()
-		for lost, command := range map[string]string{
-			"its gateway":    dropOnWeft("input", "icmp type echo-request"),
-			"the DNS server": dropOnWeft("forward", ""),
-			"(web|db) on":    `nft 'table bridge broken { chain guard { type filter hook forward priority 0; policy drop; }; }'`,
-		} {
+		for lost, command := range faults {
 			if lost != "the DNS server" && !harness.Nightly(t.Name()+": "+lost) {
 				continue
 			}
@@ -203,7 +208,7 @@ func TestMigrateRollsBackIfContainersAreCutOff(t *testing.T) {
 				t.Fatalf("the driver is %s after:\n%s", got, out)
 			}
 		}
-		h.reads(h.types("weft migrate "+h.flags), "reach as before: each other, the DNS server "+harness.NameServer+", their gateway")
+		h.reads(h.types("weft migrate "+h.flags), "reach as before: "+reached)
 	})
 }
 
