@@ -99,18 +99,25 @@ func (p program) applyPolicy(ctx context.Context, find func() (string, error), c
 // lifetimeNote says how long the new policy lasts, and how to keep it in a Compose file. req has what Docker knows of
 // the network.
 func (c policyChange) lifetimeNote(req daemon.PolicyRequest) string {
+	if swarm.IsNetwork(req.Network) {
+		return "This policy stays until you remove the network from the swarm.\n" + c.composeLines()
+	}
 	note, where := "", ""
 	if c.network.VNI != 0 {
-		note = "While any host has this network, this policy stays, also where you create the network with other options.\n"
+		note = "While any host has this network, this policy stays, even if you create the network with other options.\n"
 		where = " from all hosts"
 	}
 	dockerAnswered := req.Containers != nil
-	if dockerAnswered && req.Project == "" && !swarm.IsNetwork(req.Network) {
-		return note + "If you remove the network" + where + " and create it again, set this policy again.\n"
+	if dockerAnswered && req.Project == "" {
+		return note + "If you remove the network" + where + " and create it again, this policy may not return:\n" +
+			"see `weft policy set --help`.\n"
 	}
 	return note + "Once `docker compose down` has removed the network" + where + ", this policy returns only if it opens nothing\n" +
-		"that the Compose file closes, and weft recognizes the network: see `weft policy set --help`.\n" +
-		compose.PolicyAdvice + "\n" + compose.PolicyOptions(c.after)
+		"that the Compose file closes, and weft recognizes the network: see `weft policy set --help`.\n" + c.composeLines()
+}
+
+func (c policyChange) composeLines() string {
+	return compose.PolicyAdvice + "\n" + compose.PolicyOptions(c.after)
 }
 
 // outcome returns "unchanged" if all hosts had the policy already, and otherwise the word for an update.

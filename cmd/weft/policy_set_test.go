@@ -21,6 +21,9 @@ func TestPolicySetReadsStandardInput(t *testing.T) {
 	if err != nil || !strings.Contains(out.String(), "network n1: policy updated") {
 		t.Errorf("%q, %v", out.String(), err)
 	}
+	if !strings.HasSuffix(out.String(), "driver_opts:\n      policy: closed\n") {
+		t.Errorf("the lines for Compose are missing: %q", out.String())
+	}
 }
 
 func TestPolicySetSaysWhetherAnyHostChanges(t *testing.T) {

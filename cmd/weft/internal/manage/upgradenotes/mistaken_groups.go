@@ -14,7 +14,7 @@ func findMistakenGroups(f Facts) (notes []string) {
 		typed.Deny, _ = policy.ParseRules(n.Options["deny"])
 		if err := typed.CheckGroupNames(); err != nil {
 			notes = append(notes, fmt.Sprintf("%s keeps running, but Compose and docker network create refuse its options from now on. "+
-				"Correct this rule where you create the network, and with weft policy set: %v", subject(n), err))
+				"Correct this rule where you create the network, and with `weft policy set NETWORK FILE`: %v", subject(n), err))
 		}
 	}
 	return notes

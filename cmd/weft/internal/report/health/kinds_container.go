@@ -110,8 +110,9 @@ func containerKinds() map[Code]Kind {
 		},
 		PolicyTemporary: {
 			Severity: Note, Title: "a policy is not in its network's options",
-			Follows: "once no host has the network, the policy returns only if it opens nothing and weft recognizes the network",
-			Do:      "write the policy into the network's options",
+			Follows: "when the network is removed and created again, the policy returns only if it opens nothing and weft recognizes the network; " +
+				"an overlay keeps the policy while any host has the network",
+			Do: "write the policy into the network's options",
 		},
 		EgressGatewayBypassed: {
 			Severity: Error, Title: "a container can bypass its egress gateway", From: []Code{EgressGatewayMissing},
@@ -152,7 +153,7 @@ func containerKinds() map[Code]Kind {
 		PolicyBypassed: {
 			Severity: Error, Title: "traffic with the outside bypasses a policy that limits it",
 			Follows: "the policy does not apply to published ports, or to traffic with the host, the LAN and the internet; " +
-				"before you change that, allow what must pass",
+				"after the remedy, its limits apply there too, so first allow what must pass",
 			Do: "docker restart CONTAINER",
 		},
 		AddressStranded: {
