@@ -99,7 +99,7 @@ func TestMigrateInPlaceWorksWithDashFAndRestoresTheFile(t *testing.T) {
 		p.write(t, "compose.yaml", valid)
 		p.migrate(t, "--in-place --yes", "<nil>")
 		check(harness.Driver)
-		p.migrate(t, "--undo", "which your own lines name", "<nil>")
+		p.migrate(t, "--undo", "which your own lines name", "exit status 1")
 		if strings.Contains(text(), "weft migrate") {
 			t.Errorf("the lines to paste were incomplete: %s", out)
 		}
