@@ -139,7 +139,11 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 		defer ip("route flush table 100")
 		bridge := "br-" + inspect("{{.Id}}")[:12]
 		ip("rule add priority 100 lookup 100 iif " + bridge)
-		p.migrate(t, "--yes", "gets the name "+bridge, "Opens: ", "`ip -4 rule add priority 100", "nothing was changed")
+		want := []string{"Opens: ", "`ip -4 rule add priority 100", "nothing was changed"}
+		if !p.startedByCompose1(t) { // With Compose 1, a bridge does not keep its exact name.
+			want = append(want, "gets the name "+bridge)
+		}
+		p.migrate(t, "--yes", want...)
 
 		ip("rule del priority 100")
 		ip("rule add priority 100 lookup 100 from " + inspect("{{(index .IPAM.Config 0).Subnet}}"))
@@ -156,7 +160,11 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 		p := runningProject(t, e, "named", local)
 		bridge := "br-" + e.Must(t, "network", "inspect", "-f", "{{.Id}}", "named_default")[:12]
 		e.Net(t, "sh", "-ec", "ip route add blackhole default table 100; ip rule add priority 100 lookup 100 iif "+bridge)
-		p.migrateUnchanged(t)
+		if p.startedByCompose1(t) {
+			p.migrate(t, "--yes", "names Docker's bridge, and not weft's", "nothing was changed")
+		} else {
+			p.migrateUnchanged(t)
+		}
 		wantNoWayOut(t, e)
 		e.Net(t, "sh", "-ec", "ip rule del priority 100; ip route flush table 100")
 		e.Must(t, "exec", "db", "/probe", "dial", "tcp", harness.Client4+":80")
