@@ -29,9 +29,9 @@ func (i *IPAM) commandForgetWithLeases(ctx context.Context, o Order) (string, er
 		wasPinned := slices.ContainsFunc(ended, func(pin pins.Pin) bool { return pin.Address == l.Address })
 		named := o.Name != "" && l.name() == o.Name || l.Address == o.Address
 		if (named || wasPinned) && o.matchesPool(l.from) && l.Releasable && !i.isFixed(l) {
-			failed := i.endIdle(ctx, l)
+			outcome := i.endIdleByCommand(ctx, l)
 			i.dhcp.AwaitRelease(ctx, l.Address)
-			done += fmt.Sprintf("\nthe lease of %s %s", l.Address, releaseOutcome(failed))
+			done += fmt.Sprintf("\nthe lease of %s %s", l.Address, outcome)
 		}
 	}
 	if i.forgetDisplaced(ctx, o.Name, o.Pool) && done == "" {
@@ -44,11 +44,13 @@ func (i *IPAM) commandForgetWithLeases(ctx context.Context, o Order) (string, er
 	return strings.TrimSpace(done), nil
 }
 
-// releaseOutcome ends a sentence about a lease that a command has ended.
-func releaseOutcome(failed bool) string {
-	if failed {
+// endIdleByCommand is endIdle for a user, who can repeat a release that has failed. So the record stays in that case.
+// outcome ends a sentence about the lease.
+func (i *IPAM) endIdleByCommand(ctx context.Context, l idleLease) (outcome string) {
+	if failed := i.releaseAtServer(ctx, l); failed {
 		return "may stay at the DHCP server until it expires, because the release failed; `weft logs` has the reason"
 	}
+	i.forgetIdle(ctx, l)
 	return "is released at the DHCP server"
 }
 
@@ -77,8 +79,8 @@ func (i *IPAM) commandReleaseRemoved(ctx context.Context, o Order) (string, erro
 			return "", fmt.Errorf("out of time after %d leases; repeat the command", len(lines))
 		}
 		l.Identity.Gone = true // port security would count all these MAC addresses at once
-		failed := i.endIdle(ctx, l)
-		lines = append(lines, fmt.Sprintf("the lease of %s for %s %s", l.Address, l.name(), releaseOutcome(failed)))
+		outcome := i.endIdleByCommand(ctx, l)
+		lines = append(lines, fmt.Sprintf("the lease of %s for %s %s", l.Address, l.name(), outcome))
 	}
 	if len(lines) == 0 {
 		return "no removed container has a lease; `weft address forget NAME` releases that of a stopped one", nil

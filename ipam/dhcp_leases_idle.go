@@ -131,14 +131,18 @@ func (i *IPAM) successorOf(ctx context.Context, l idleLease) *pool {
 }
 
 // endIdle releases an idle lease, and deletes its record. The name keeps its client and its preferred address.
-func (i *IPAM) endIdle(ctx context.Context, l idleLease) (releaseFailed bool) {
-	releaseFailed = i.releaseAtServer(ctx, l)
+func (i *IPAM) endIdle(ctx context.Context, l idleLease) {
+	i.releaseAtServer(ctx, l)
+	i.forgetIdle(ctx, l)
+}
+
+// forgetIdle deletes the record of an idle lease.
+func (i *IPAM) forgetIdle(ctx context.Context, l idleLease) {
 	if l.pool != nil {
 		l.pool.leases.ForgetIdle(ctx, l.Address)
-	} else {
-		i.clients.ForgetIdleLease(ctx, l.name(), l.from.Space, l.Address)
+		return
 	}
-	return releaseFailed
+	i.clients.ForgetIdleLease(ctx, l.name(), l.from.Space, l.Address)
 }
 
 // forgetInRemovedNetworks deletes the idle leases that removed networks have left of an address that is assigned anew,

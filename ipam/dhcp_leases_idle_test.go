@@ -128,14 +128,22 @@ func TestForgetReleasesOnlyIdleLeases(t *testing.T) {
 	l.wantAtServer()
 }
 
-func TestForgetSaysThatReleaseHasFailed(t *testing.T) {
+func TestForgetCanBeRepeatedAfterFailedRelease(t *testing.T) {
 	l := newDHCPHost(t, nil)
+	failReleases := func(err error) {
+		l.server.mu.Lock()
+		defer l.server.mu.Unlock()
+		l.server.releaseError = err
+	}
 	l.runService("a", "", firstLeased)
-	l.server.mu.Lock()
-	l.server.releaseError = errors.New("the link has no carrier")
-	l.server.mu.Unlock()
+
+	failReleases(errors.New("the link has no carrier"))
 	l.orderSays(Order{Do: "forget", Name: "a"}, "the release failed")
 	l.wantAtServer(firstLeased)
+
+	failReleases(nil)
+	l.orderSays(Order{Do: "forget", Name: "a"}, "is released at the DHCP server")
+	l.wantAtServer()
 }
 
 func TestJobsDoNotFillServer(t *testing.T) {
