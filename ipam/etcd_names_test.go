@@ -1,6 +1,7 @@
 package ipam
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -376,5 +377,33 @@ func TestFullSharedPoolReusesBoundAddressAfterLostDeletion(t *testing.T) {
 		faults.failNext("uncertain before")
 		expect(t, all, `alpha: addr space=blue,10.44.0.0/30 for web -> 10.44.0.2/30`)
 		all[0].knowsNames("web 10.44.0.2")
+	})
+}
+
+// The deletion of a binding is repeated while its outcome is unknown, but not for longer than a request may take.
+func TestDeletionOfBindingEndsIfEtcdNeverConfirmsIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		faults := &faultyCluster{cluster: newMemoryCluster(), at: -1}
+		h := newHost(t, "alpha", faults)
+		expect(t, []*testHost{h}, `
+			alpha: pool local 10.44.0.0/30 space=blue -> space=blue,10.44.0.0/30
+			alpha: gw space=blue,10.44.0.0/30 -> 10.44.0.1/30
+			alpha: addr space=blue,10.44.0.0/30 for db -> 10.44.0.2/30
+			alpha: free space=blue,10.44.0.0/30 10.44.0.2 -> ok`)
+		synctest.Wait() // until the event of the release has arrived
+		p := h.poolsWhere(space.Pool.Shared)[0]
+		p.mu.Lock()
+		binding := p.Named("db")
+		p.mu.Unlock()
+
+		faults.failNext("late")
+		ctx, cancel := context.WithTimeout(t.Context(), 10*h.sharedTime)
+		defer cancel()
+		begun := time.Now()
+		err := h.dropName(ctx, p, binding)
+		if took := time.Since(begun); err == nil || took != h.sharedTime {
+			t.Errorf("got %v after %v, want an error after %v", err, took, h.sharedTime)
+		}
 	})
 }

@@ -70,6 +70,7 @@ func TestPolicySetDryRunShowsChangesAndRefusals(t *testing.T) {
 func TestPolicySetSaysHowLongThePolicyLasts(t *testing.T) {
 	const (
 		staysOnOverlay = "While any host has this network, this policy stays"
+		staysInSwarm   = "This policy stays until you remove the network from the swarm"
 		composeLines   = "driver_opts:\n      policy: closed\n"
 	)
 	answered := map[string][]string{}
@@ -88,6 +89,9 @@ func TestPolicySetSaysHowLongThePolicyLasts(t *testing.T) {
 		note := policyChange{network: c.network, after: policy.Policy{Closed: true}}.lifetimeNote(c.request)
 		isOverlay := c.network.VNI != 0
 		if strings.Contains(note, staysOnOverlay) != isOverlay || strings.Contains(note, composeLines) != c.wantCompose {
+			t.Errorf("%s:\n%s", name, note)
+		}
+		if inSwarm := c.request.Network != ""; strings.Contains(note, staysInSwarm) != inSwarm {
 			t.Errorf("%s:\n%s", name, note)
 		}
 	}
