@@ -7,7 +7,7 @@
 //
 // The name of a file begins with its subject:
 //
-//   - driver: the types, configuration, startup, status and restore; the test rig, and tests of all calls
+//   - driver: the types, their locks, configuration, startup, status and restore; the test rig, and tests of all calls
 //   - network: checking, creating and deleting networks
 //   - endpoint: creating, joining and deleting endpoints, and finding those whose container is gone
 //   - container: a container's names, DNS and health, and its endpoints on several networks
