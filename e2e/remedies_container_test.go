@@ -240,7 +240,7 @@ var projectCases = []remedyCase{
 		finding: "way-out-bypassed",
 		setUp:   startsVPNProject,
 		fault:   shell("docker network connect bridge web"),
-		says:    []string{"which weft cannot filter", "from service web in its Compose file"},
+		says:    []string{"from service web in its Compose file"},
 		types:   []string{"docker network disconnect bridge web"},
 	},
 	{

@@ -54,6 +54,8 @@ var networkOptionCases = []remedyCase{
 		first: composeEdit("{" + redTenant + ", driver_opts: {deny: web -> db}, internal: true}"),
 		types: []string{"docker-compose down"},
 		check: shell(`test -z "$(docker exec web ip route | grep default)"`),
+		// No container has the groups of the rule.
+		leaves: []string{"deny-unmatched"},
 	},
 }
 

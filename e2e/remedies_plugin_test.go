@@ -127,7 +127,8 @@ var resolvConfCases = []remedyCase{
 	},
 	{
 		finding: "resolvers-outdated", when: "after tailscale down",
-		setUp: inOrder(shell("echo nameserver "+magicDNS+" >/etc/resolv.conf; weft set --restart"), startsAppWithWeftDNS),
+		// With each new network, Docker 20.10 moves its jump above the one that tailscaled has left in FORWARD.
+		setUp: inOrder(allowHookMoves, shell("echo nameserver "+magicDNS+" >/etc/resolv.conf; weft set --restart"), startsAppWithWeftDNS),
 		fault: shell("echo nameserver " + harness.NameServer + " >" + resolvConfBackup + "; mv " + resolvConfBackup + " /etc/resolv.conf"),
 		types: []string{"weft set --restart"}, check: appFinds("www.site.test", "192.0.2.7"),
 	},
