@@ -70,26 +70,26 @@ func (s *Sockets) releaseFamilyLocked(ctx context.Context, p hostPort, h *held) 
 }
 
 // narrowLocked frees the IPv4 port p if a socket for both families still holds it although only
-// IPv6 is in use, and reports whether it did. It is called only when p is needed again, so that
-// releasing a range family by family does not wait for new sockets.
-func (s *Sockets) narrowLocked(ctx context.Context, p hostPort) bool {
+// IPv6 is in use. It is called only when p is needed again, so that releasing a range family by
+// family does not wait for new sockets.
+func (s *Sockets) narrowLocked(ctx context.Context, p hostPort) {
 	o := hostPort{p.proto, netip.AddrPortFrom(netip.IPv6Unspecified(), p.addr.Port())}
 	h := s.held[o]
 	if h == nil || !h.dual || !p.addr.Addr().Is4() {
-		return false
+		return
 	}
 	if err := h.close(); err != nil {
 		s.log.WithError(err).WithField("port", o.String()).Warn("could not close a published port's old socket")
 	}
+	s.closed.note(o)
 	h.sock, h.service, h.dual = nil, nil, false
 	s.reopenLocked(ctx, o, h)
-	return true
 }
 
 // reopenLocked gives a held port its own socket, in place of one that it shared with the other IP family.
 func (s *Sockets) reopenLocked(ctx context.Context, p hostPort, h *held) {
 	ctx = context.WithoutCancel(ctx)
-	sock, err := listen(ctx, p)
+	sock, err := s.rebindLocked(ctx, p)
 	if err == nil {
 		h.sock = sock
 		h.service, err = s.proxy.start(ctx, sock, h.to, h.to)

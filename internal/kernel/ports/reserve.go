@@ -178,15 +178,16 @@ func (s *Sockets) bindLocked(ctx context.Context, p hostPort, both bool) (*held,
 		}
 	}
 	sock, err := listen(ctx, p)
-	if errors.Is(err, unix.EADDRINUSE) && s.narrowLocked(ctx, p) {
-		sock, err = listen(ctx, p)
+	if errors.Is(err, unix.EADDRINUSE) {
+		if err := s.conflictLocked(p); err != nil {
+			return nil, err
+		}
+		s.narrowLocked(ctx, p)
+		sock, err = s.rebindLocked(ctx, p)
 	}
 	switch {
 	case err == nil:
 	case errors.Is(err, unix.EADDRINUSE):
-		if err := s.conflictLocked(p); err != nil {
-			return nil, err
-		}
 		text := fmt.Sprintf("%s is in use by another program; stop it, or "+errtext.ChooseAnotherHostPort, p)
 		if p.addr.Addr().IsUnspecified() { // the other program may use only one address, like a resolver at 127.0.0.53
 			text += fmt.Sprintf("; or if it listens at some addresses only, publish at another one of this host: -p ADDRESS:%d:PORT", p.addr.Port())

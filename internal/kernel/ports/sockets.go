@@ -71,6 +71,7 @@ type Sockets struct {
 	served map[datapath.Socket]bool // the sockets that Ensure has adopted
 	lent   map[datapath.Socket]bool // adopted sockets that are closed for a while; see Lend
 	warned map[datapath.Proto]bool  // the protocols for which it was logged that ports cannot be held
+	closed closedPorts              // the ports that were closed lately; see rebind.go
 }
 
 // Config is the configuration of Sockets. Only Log is required.
@@ -281,6 +282,9 @@ func (s *Sockets) release(ctx context.Context, x datapath.Socket, lend bool) (er
 		if h := s.held[p]; h != nil && (!h.to.IsValid() || was && h.to == to) {
 			delete(s.held, p)
 			s.files.hold(-1)
+			if !lend { // another program is meant to bind a lent port
+				s.closed.note(p)
+			}
 			if h.otherFamily != nil {
 				err = errors.Join(err, s.releaseFamilyLocked(ctx, p, h))
 				continue
@@ -306,6 +310,7 @@ func (s *Sockets) dropLocked(ctx context.Context, ports ...hostPort) (err error)
 		}
 		delete(s.held, p)
 		s.files.hold(-1)
+		s.closed.note(p)
 		if h.otherFamily != nil {
 			err = errors.Join(err, s.releaseFamilyLocked(ctx, p, h))
 			continue
