@@ -29,9 +29,12 @@ func (i *IPAM) commandForgetWithLeases(ctx context.Context, o Order) (string, er
 		wasPinned := slices.ContainsFunc(ended, func(pin pins.Pin) bool { return pin.Address == l.Address })
 		named := o.Name != "" && l.name() == o.Name || l.Address == o.Address
 		if (named || wasPinned) && o.matchesPool(l.from) && l.Releasable && !i.isFixed(l) {
-			outcome := i.endIdleByCommand(ctx, l)
+			failed := i.releaseAtServer(ctx, l)
+			if !failed { // otherwise the user can repeat the command, except for a slot
+				i.forgetIdle(ctx, l)
+			}
 			i.dhcp.AwaitRelease(ctx, l.Address)
-			done += fmt.Sprintf("\nthe lease of %s %s", l.Address, outcome)
+			done += fmt.Sprintf("\nthe lease of %s %s", l.Address, releaseOutcome(failed))
 		}
 	}
 	if i.forgetDisplaced(ctx, o.Name, o.Pool) && done == "" {
@@ -44,13 +47,11 @@ func (i *IPAM) commandForgetWithLeases(ctx context.Context, o Order) (string, er
 	return strings.TrimSpace(done), nil
 }
 
-// endIdleByCommand is endIdle for a user, who can repeat a release that has failed. So the record stays in that case.
-// outcome ends a sentence about the lease.
-func (i *IPAM) endIdleByCommand(ctx context.Context, l idleLease) (outcome string) {
-	if failed := i.releaseAtServer(ctx, l); failed {
+// releaseOutcome ends a sentence about a lease that a command has ended.
+func releaseOutcome(failed bool) string {
+	if failed {
 		return "may stay at the DHCP server until it expires, because the release failed; `weft logs` has the reason"
 	}
-	i.forgetIdle(ctx, l)
 	return "is released at the DHCP server"
 }
 
@@ -79,8 +80,9 @@ func (i *IPAM) commandReleaseRemoved(ctx context.Context, o Order) (string, erro
 			return "", fmt.Errorf("out of time after %d leases; repeat the command", len(lines))
 		}
 		l.Identity.Gone = true // port security would count all these MAC addresses at once
-		outcome := i.endIdleByCommand(ctx, l)
-		lines = append(lines, fmt.Sprintf("the lease of %s for %s %s", l.Address, l.name(), outcome))
+		failed := i.releaseAtServer(ctx, l)
+		i.forgetIdle(ctx, l) // also after a failure: each run would spend its time on the same unanswered releases
+		lines = append(lines, fmt.Sprintf("the lease of %s for %s %s", l.Address, l.name(), releaseOutcome(failed)))
 	}
 	if len(lines) == 0 {
 		return "no removed container has a lease; `weft address forget NAME` releases that of a stopped one", nil

@@ -128,22 +128,33 @@ func TestForgetReleasesOnlyIdleLeases(t *testing.T) {
 	l.wantAtServer()
 }
 
+// failReleases makes each release fail with err, or succeed again if it is nil.
+func (s *modelServer) failReleases(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.releaseError = err
+}
+
 func TestForgetCanBeRepeatedAfterFailedRelease(t *testing.T) {
 	l := newDHCPHost(t, nil)
-	failReleases := func(err error) {
-		l.server.mu.Lock()
-		defer l.server.mu.Unlock()
-		l.server.releaseError = err
-	}
 	l.runService("a", "", firstLeased)
 
-	failReleases(errors.New("the link has no carrier"))
+	l.server.failReleases(errors.New("the link has no carrier"))
 	l.orderSays(Order{Do: "forget", Name: "a"}, "the release failed")
 	l.wantAtServer(firstLeased)
 
-	failReleases(nil)
+	l.server.failReleases(nil)
 	l.orderSays(Order{Do: "forget", Name: "a"}, "is released at the DHCP server")
 	l.wantAtServer()
+}
+
+// A command that ran out of time on unanswered releases must get further when it is repeated.
+func TestReleaseOfRemovedTriesEachLeaseOnce(t *testing.T) {
+	l := newDHCPHost(t, nil)
+	l.runService("a", "", firstLeased)
+	l.server.failReleases(errors.New("the server does not reply"))
+	l.orderSays(Order{Do: "release", Removed: true}, "the release failed")
+	l.orderSays(Order{Do: "release", Removed: true}, "no removed container has a lease")
 }
 
 func TestJobsDoNotFillServer(t *testing.T) {
