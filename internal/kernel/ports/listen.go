@@ -56,6 +56,7 @@ func (s *Sockets) releaseFamilyLocked(ctx context.Context, p hostPort, h *held) 
 	rest := h.otherFamily
 	rest.otherFamily = nil
 	if !rest.to.IsValid() {
+		s.closed.note(o)
 		delete(s.held, o)
 		return errors.Join(h.close(), rest.close())
 	}
@@ -65,6 +66,7 @@ func (s *Sockets) releaseFamilyLocked(ctx context.Context, p hostPort, h *held) 
 		return nil
 	}
 	err := h.close()
+	s.closed.note(o)
 	s.reopenLocked(ctx, o, rest)
 	return err
 }
@@ -81,6 +83,7 @@ func (s *Sockets) narrowLocked(ctx context.Context, p hostPort) {
 	if err := h.close(); err != nil {
 		s.log.WithError(err).WithField("port", o.String()).Warn("could not close a published port's old socket")
 	}
+	s.closed.note(p)
 	s.closed.note(o)
 	h.sock, h.service, h.dual = nil, nil, false
 	s.reopenLocked(ctx, o, h)

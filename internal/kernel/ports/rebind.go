@@ -23,32 +23,35 @@ const (
 	rebindPause = time.Millisecond
 )
 
-// portNumber is a port on any address. Sockets on different addresses can conflict too.
-type portNumber struct {
+// familyPort is a port on any address of one IP family. Sockets on different addresses can conflict too.
+type familyPort struct {
 	proto datapath.Proto
+	ipv4  bool
 	port  uint16
 }
 
-func (p hostPort) number() portNumber { return portNumber{p.proto, p.addr.Port()} }
+func (p hostPort) inFamily() familyPort {
+	return familyPort{p.proto, p.addr.Addr().Is4(), p.addr.Port()}
+}
 
 // closedPorts records when weft has last closed a socket of each port.
 type closedPorts struct {
-	at     map[portNumber]time.Time
+	at     map[familyPort]time.Time
 	latest time.Time
 }
 
 // note records that a socket of p is being closed.
 func (c *closedPorts) note(p hostPort) {
 	if time.Since(c.latest) >= rebindTime { // no entry matters any more
-		c.at = map[portNumber]time.Time{}
+		c.at = map[familyPort]time.Time{}
 	}
 	c.latest = time.Now()
-	c.at[p.number()] = c.latest
+	c.at[p.inFamily()] = c.latest
 }
 
 // mayLinger reports whether a copy of a closed socket may still hold p.
 func (c *closedPorts) mayLinger(p hostPort) bool {
-	return time.Since(c.at[p.number()]) < rebindTime
+	return time.Since(c.at[p.inFamily()]) < rebindTime
 }
 
 // rebindLocked is listen, but waits for a port that weft has just closed.

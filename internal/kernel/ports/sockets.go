@@ -271,26 +271,29 @@ func (s *Sockets) Release(ctx context.Context, x datapath.Socket) error {
 func (s *Sockets) release(ctx context.Context, x datapath.Socket, lend bool) (err error) {
 	var gone []*held
 	s.mu.Lock()
-	was := s.served[x]
-	if lend && (was || s.lent[x]) {
+	was, wasLent := s.served[x], s.lent[x]
+	if lend && (was || wasLent) {
 		s.lent[x] = true
 	} else {
 		delete(s.lent, x)
 	}
 	delete(s.served, x)
 	for p, to := range hostPorts(x) {
-		if h := s.held[p]; h != nil && (!h.to.IsValid() || was && h.to == to) {
-			delete(s.held, p)
-			s.files.hold(-1)
-			if !lend { // another program is meant to bind a lent port
-				s.closed.note(p)
-			}
-			if h.otherFamily != nil {
-				err = errors.Join(err, s.releaseFamilyLocked(ctx, p, h))
-				continue
-			}
-			gone = append(gone, h)
+		h := s.held[p]
+		closes := h != nil && (!h.to.IsValid() || was && h.to == to)
+		if !lend && (closes || wasLent) { // Reclaim must not wait: it expects another program to have the port
+			s.closed.note(p)
 		}
+		if !closes {
+			continue
+		}
+		delete(s.held, p)
+		s.files.hold(-1)
+		if h.otherFamily != nil {
+			err = errors.Join(err, s.releaseFamilyLocked(ctx, p, h))
+			continue
+		}
+		gone = append(gone, h)
 	}
 	s.mu.Unlock()
 	for _, h := range gone {
