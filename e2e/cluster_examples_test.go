@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // TestClusterExamplesWorkOnTwoHosts runs every file of examples/cluster on two hosts.
@@ -146,7 +147,7 @@ func stackExample(t *testing.T, all harness.Members, file string) {
 	for _, e := range all {
 		e.Finds(t, e.Must(t, "ps", "-q", "--filter", "label=com.docker.swarm.service.name=shop_web"), "web")
 	}
-	all[0].Must(t, "stack", "rm", "shop")
+	removeStack(t, all[0], "shop")
 	all.Empty(t)
 	for _, e := range all {
 		e.CheckClean(t)
@@ -154,6 +155,19 @@ func stackExample(t *testing.T, all harness.Members, file string) {
 	for i := range all {
 		all[len(all)-1-i].Must(t, "swarm", "leave", "--force")
 	}
+}
+
+// removeStack repeats docker stack rm while it comes too early. That command removes the network right after the
+// services, and the manager refuses until it has marked their tasks for removal.
+func removeStack(t *testing.T, manager *harness.Engine, stack string) {
+	t.Helper()
+	waittest.For(t, "remove stack "+stack, func() error {
+		_, err := manager.Docker("stack", "rm", stack)
+		if err != nil && !strings.Contains(err.Error(), " is in use by task ") {
+			t.Fatalf("remove stack %s: %v", stack, err)
+		}
+		return err
+	})
 }
 
 // tasksTalk finds one container on each host by a filter. Each must reach the others, which respond with their host
