@@ -43,6 +43,9 @@ type Client struct {
 	MayUseClientMAC func(link string, in netip.Addr) bool
 
 	waits []time.Duration // retransmission timeouts, which tests shorten; nil means the default
+	// insistTime limits each exchange of requestDespiteOffer; 0 means the first of waits. Tests that need the replies
+	// lengthen it.
+	insistTime time.Duration
 
 	mu     sync.Mutex
 	served map[string]time.Time // when a server last replied to any client, by link

@@ -1,6 +1,7 @@
 package dhcp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/netip"
@@ -28,7 +29,7 @@ func (x *exchange) requestDespiteOffer(ctx context.Context, s Identity, a netip.
 		return Lease{}, offerErr
 	}
 	// Some servers ignore a request outside their range, and the caller needs time for its next step.
-	s.Patience = x.waits[0]
+	s.Patience = cmp.Or(x.client.insistTime, x.waits[0])
 	next, err := x.client.open(ctx, x.link, s, x.within, false)
 	if err != nil {
 		return Lease{}, offerErr

@@ -66,7 +66,9 @@ func TestInsistingClientIsRefusedIfServerReservesAnotherAddress(t *testing.T) {
 	cfg := config4
 	cfg.Reservations = []dhcptest.Reservation{{MAC: net.HardwareAddr(client.MAC[:]).String(), Address: reserved}}
 	onEach(t, cfg, func(n *lan) {
-		_, err := retryingClient().Acquire(n.Context(), "lan0", insisting(client), want, lan4)
+		c := retryingClient()
+		c.insistTime = waittest.Timeout
+		_, err := c.Acquire(n.Context(), "lan0", insisting(client), want, lan4)
 		if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), reserved.String()) {
 			n.Fatalf("got %v; want a refusal that names %s", err, reserved)
 		}
