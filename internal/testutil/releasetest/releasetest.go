@@ -3,7 +3,7 @@
 //
 // It owns the programs that it built, and keeps them in WEFT_CACHE, like hack/engine.sh. It is never imported outside
 // tests. Entry points: [Build] for the program, [Bundle] for what `docker plugin create` takes. Each build takes about a
-// minute, so a test that asks for another release than [Last] is left to `make nightly`.
+// minute, so a test that asks for another release than [Last] runs only with the nightly cases.
 //
 // A copy of the project without that part of its history cannot build them. Tests are then skipped with a message. With
 // REQUIRE_HISTORY=1 in the environment, they fail instead.
@@ -25,8 +25,10 @@ import (
 )
 
 const (
-	// Last is the last release, 1.3.0. The source can have the same number, so tell them apart by the commit.
-	Last = "9c8e5143"
+	// Last is the last release, 1.4.0. The source can have the same number, so tell them apart by the commit.
+	Last = "c970f303"
+	// FourthStable is release 1.3.0.
+	FourthStable = "9c8e5143"
 	// ThirdStable is release 1.2.0.
 	ThirdStable = "e2dd924e"
 	// SecondStable is release 1.1.0.
@@ -51,14 +53,30 @@ func ForEach(t *testing.T, test func(t *testing.T, commit string), commits ...st
 func Build(tb testing.TB, commit string) (program string) {
 	tb.Helper()
 	tiertest.OnlyAll(tb, "builds an earlier release")
-	return artifact(tb, commit, "build", "weft")
+	return filepath.Join(Bundle(tb, commit), "rootfs", "weft")
 }
 
 // Bundle returns the plugin of a commit: a directory with config.json and rootfs/. Several tests may share it, so
 // callers must not write to it.
 func Bundle(tb testing.TB, commit string) (dir string) {
 	tb.Helper()
-	return artifact(tb, commit, "plugin", "plugin")
+	commit = fullHash(tb, commit)
+	if !strings.HasPrefix(commit, Last) {
+		tiertest.OnlyNightly(tb, "builds release "+commit[:len(Last)])
+	}
+	cache := os.Getenv("WEFT_CACHE")
+	if cache == "" {
+		netnstest.NeedRoot(tb)
+		cache = "/var/cache/weft"
+	}
+	path := filepath.Join(cache, "plugin-"+commit[:12])
+	if err := errors.Join(os.MkdirAll(cache, 0o755), once(path, func(dir string) error {
+		tb.Logf("building %s", path)
+		return build(dir, commit)
+	})); err != nil {
+		tb.Fatalf("build the plugin of commit %s: %v", commit, err)
+	}
+	return path
 }
 
 // Source returns a temporary directory with the files of a commit.
@@ -88,28 +106,6 @@ func fullHash(tb testing.TB, commit string) string {
 	return strings.TrimSpace(string(full))
 }
 
-// artifact returns a file or directory that the commit's own make target leaves in build/.
-func artifact(tb testing.TB, commit, target, name string) string {
-	tb.Helper()
-	commit = fullHash(tb, commit)
-	if !strings.HasPrefix(commit, Last) {
-		tiertest.OnlyNightly(tb, "builds release "+commit[:len(Last)])
-	}
-	cache := os.Getenv("WEFT_CACHE")
-	if cache == "" {
-		netnstest.NeedRoot(tb)
-		cache = "/var/cache/weft"
-	}
-	path := filepath.Join(cache, name+"-"+commit[:12])
-	if err := errors.Join(os.MkdirAll(cache, 0o755), once(path, func(dir string) error {
-		tb.Logf("building %s", path)
-		return build(dir, commit, target, name)
-	})); err != nil {
-		tb.Fatalf("build %s of commit %s: %v", name, commit, err)
-	}
-	return path
-}
-
 // once creates a missing file or directory, safely across concurrent processes. f works in a temporary directory
 // and leaves its result there under the base name of path, so an interrupted run never looks finished.
 func once(path string, f func(dir string) error) error {
@@ -134,16 +130,16 @@ func once(path string, f func(dir string) error) error {
 	return errors.Join(os.Rename(filepath.Join(dir, filepath.Base(path)), path), os.RemoveAll(dir))
 }
 
-// build runs a make target on a commit's files, and leaves the result in dir.
-func build(dir, commit, target, name string) error {
+// build runs make plugin on a commit's files, and leaves the result in dir.
+func build(dir, commit string) error {
 	const script = `set -eu
 top=$(git rev-parse --show-toplevel)
 git -C "$top" archive -o "$1/source.tar" "$2"
 mkdir "$1/source"
 tar -xf "$1/source.tar" -C "$1/source"
-make -C "$1/source" "$3" VERSION="$2" COMMIT="$2" ARCH="$5"
-mv "$1/source/build/$4" "$1/$4-$2"`
-	cmd := exec.Command("sh", "-c", script, "sh", dir, commit[:12], target, name, runtime.GOARCH)
+make -C "$1/source" plugin VERSION="$2" COMMIT="$2" ARCH="$3"
+mv "$1/source/build/plugin" "$1/plugin-$2"`
+	cmd := exec.Command("sh", "-c", script, "sh", dir, commit[:12], runtime.GOARCH)
 	// The inner make must not inherit the flags of the make that runs this test.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "MAKE") || strings.HasPrefix(v, "MFLAGS=")
