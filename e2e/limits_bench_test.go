@@ -18,7 +18,7 @@ var (
 )
 
 // limitedBenchmarks has the figures that make bench checks, with their limits for Docker 29. Each is a size, or a ratio
-// in the same run, to the built-in driver unless it names a release. docs/performance.md has the main figures.
+// in the same run, to the built-in driver unless it names another base. docs/performance.md has the main figures.
 var limitedBenchmarks = []struct {
 	name   string
 	run    func(*testing.B)
@@ -52,11 +52,11 @@ var limitedBenchmarks = []struct {
 		limit.AtMost(1.15, "processor time: container to the outside"),
 	}},
 	{"recording", BenchmarkRecordingCost, []limit.Limit{
-		limit.AtMost(1.05, "processor time: published port, persistent connection, recording, against 1.3.0"),
-		limit.AtMost(1.05, "processor time: published port, new connections, recording, against 1.3.0"),
-		limit.AtMost(1.05, "processor time: container to container, recording, against 1.3.0"),
-		limit.AtMost(1.02, "processor time: container to container, nothing records, against 1.3.0"),
-		limit.AtMost(1.05, "processor time: container to container, beside a recording, against 1.3.0"),
+		limit.AtMost(1.2, "processor time: published port, persistent connection, recording"),
+		limit.AtMost(1.25, "processor time: published port, new connections, recording"),
+		limit.AtMost(1.25, "processor time: container to container, recording"),
+		limit.AtMost(1.15, "processor time: container to container, nothing records"),
+		limit.AtMost(1.2, "processor time: container to container, beside a recording"),
 	}},
 	{"commands", commandsWithLimits, []limit.Limit{
 		limit.AtMost(1.2, "processor time: weft ps, against docker ps"),

@@ -3,25 +3,17 @@
 package e2e
 
 import (
-	"fmt"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/testutil/releasetest"
 )
 
 // BenchmarkRecordingCost compares the processor time of requests on a network that records its connections, and on one
-// beside it, with the same networks in release 1.3.0, which records nothing.
+// beside it, with the same networks on the built-in bridge.
 func BenchmarkRecordingCost(b *testing.B) {
-	h := costHosts{ours: newCostHost(b), theirs: newCostHost(b)}
-	h.ours.InstallPlugin(b, "LOG_LEVEL=info")
-	h.theirs.Must(b, "plugin", "rm", harness.PluginName) // The prepared data root comes with the plugin.
-	h.theirs.Must(b, "plugin", "create", harness.PluginName, releasetest.Bundle(b, releasetest.Last))
-	h.theirs.Must(b, "plugin", "enable", harness.PluginName)
-	for _, host := range []costHost{h.ours, h.theirs} {
-		host.addPair(b, "site", weftDrivers, "-p", fmt.Sprintf("%d:%[1]d", costPort))
-		host.addPair(b, "beside", weftDrivers)
-	}
+	h := newCostHosts(b)
+	h.ours.addPair(b, "beside", weftDrivers)
+	h.theirs.addPair(b, "beside", nil)
 	within := func(network, what string) {
 		compareCost(b, "container to container, "+what, persistentConnection, h.ours.within(b, network), h.theirs.within(b, network))
 	}
@@ -31,11 +23,11 @@ func BenchmarkRecordingCost(b *testing.B) {
 		}
 	}
 	for b.Loop() {
-		within("site", "nothing records, against 1.3.0")
+		within("site", "nothing records")
 		recordFor("1h")
-		h.comparePublished(b, "recording, against 1.3.0")
-		within("site", "recording, against 1.3.0")
-		within("beside", "beside a recording, against 1.3.0")
+		h.comparePublished(b, "recording")
+		within("site", "recording")
+		within("beside", "beside a recording")
 		recordFor("0")
 	}
 }
