@@ -15,16 +15,15 @@ cache=${WEFT_CACHE:-/var/cache/weft}
 tree=$cache/engine-$1
 mkdir -p "$cache"
 
-# install_docker_29 TREE replaces the tree's daemon. The module's version and the release are tags of one commit.
-install_docker_29() {
+# compile_docker_29 DIR writes dockerd and docker-proxy. The module's version and the release are tags of one commit.
+compile_docker_29() {
 	local module=github.com/moby/moby/v2 version=v2.0.0-beta.18 release=29.6.0
 	# No test calls the clients of clouds and of signature services, so they are not optimized.
 	local unused flags=('-gcflags=github.com/...=-dwarf=false')
 	for unused in cloud.google.com google.golang.org/api go.mongodb.org github.com/{aws,Azure,go-openapi,sigstore}; do
 		flags+=("-gcflags=$unused/...=-N -l -dwarf=false")
 	done
-	rm -f "$1"/usr/{bin,sbin}/{dockerd,docker-proxy}
-	GOBIN=$1/usr/sbin GOFLAGS=-trimpath CGO_ENABLED=0 GOGC=400 go install "${flags[@]}" \
+	GOBIN=$1 GOFLAGS=-trimpath CGO_ENABLED=0 GOGC=400 go install "${flags[@]}" \
 		-ldflags "-s -w -X $module/dockerversion.Version=$release" \
 		"$module/cmd/dockerd@$version" "$module/cmd/docker-proxy@$version"
 }
@@ -37,18 +36,23 @@ if [ ! -d "$tree" ]; then
 	# Under another name first: what was interrupted must not pass for finished.
 	rm -rf "$tree".*.unfinished
 	new=$(mktemp -d "$tree.XXXXXX.unfinished")
-	log=$(mktemp)
-	debootstrap --variant=minbase --include=docker.io,docker-cli,iptables,nftables,iproute2,busybox-static "$suite" "$new" >"$log" 2>&1 9>&- ||
-		{ tail -n 30 "$log" >&2; rm -rf "$new" "$log"; exit 1; }
-	rm -f "$log"
-	[ "$1" != 29 ] || install_docker_29 "$new" >&2 9>&-
-	mv "$new" "$tree"
+	trap 'wait; rm -rf --one-file-system "$new"' EXIT
+	# debootstrap uses only one processor, so the compiler runs beside it.
+	debootstrap --variant=minbase --include=docker.io,docker-cli,iptables,nftables,iproute2,busybox-static \
+		"$suite" "$new/root" >"$new/log" 2>&1 9>&- &
+	bootstrap=$!
+	[ "$1" != 29 ] || compile_docker_29 "$new/bin" >&2 9>&-
+	wait $bootstrap || { tail -n 30 "$new/log" >&2; exit 1; }
+	if [ "$1" = 29 ]; then
+		rm -f "$new"/root/usr/{bin,sbin}/{dockerd,docker-proxy}
+		mv "$new"/bin/* "$new/root/usr/sbin"
+	fi
+	mv "$new/root" "$tree"
 fi
 # Compose and what rootless Docker needs. A tree that is kept gets what it lacks.
 tools=(docker-compose procps rootlesskit slirp4netns uidmap)
 if [ "$(cat "$tree/.tools" 2>/dev/null)" != "${tools[*]}" ]; then
 	echo "hack/engine.sh: installing ${tools[*]} of Debian $suite" >&2
-	chmod 755 "$tree"
 	# The tree may be older than what its list of packages is good for.
 	chroot "$tree" apt-get -qq -o Acquire::Check-Valid-Until=false -o Acquire::Languages=none update >&2 9>&-
 	DEBIAN_FRONTEND=noninteractive chroot "$tree" apt-get -qq install --no-install-recommends "${tools[@]}" >&2 9>&-

@@ -10,5 +10,8 @@ actionlint=github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 # would match no exclusion of .golangci.yml, so each clone has its own cache.
 export GOLANGCI_LINT_CACHE=$PWD/build/lint-cache
 
-go run "$golangci" run
-go run "$actionlint" -shellcheck= -pyflakes= .github/workflows/*.yml
+# Most of this code is linters that are turned off. The costly analyses are not from GitHub, and stay optimized.
+quickly='-gcflags=github.com/...=-N -l -dwarf=false'
+
+go run "$quickly" "$golangci" run
+go run "$quickly" "$actionlint" -shellcheck= -pyflakes= .github/workflows/*.yml
