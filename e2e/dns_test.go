@@ -155,11 +155,6 @@ var installResolver = map[string]string{
 		resolver_is_local`,
 }
 
-// resolverPackages has the files of each service among the downloads of hack/deps.sh.
-var resolverPackages = map[string]string{
-	"systemd-resolved": "systemd-resolved_*.deb", "dnsmasq": "dnsmasq_*.deb", "NetworkManager": "network-manager/*.deb",
-}
-
 // hostScript is the common preamble of the shell scripts that namesOnHost runs.
 const hostScript = `weft=/run/dir/weft PS4='+ $SECONDS s: '
 set -x
@@ -175,10 +170,9 @@ func namesOnHost(t *testing.T, service string) {
 	e.InstallPlugin(t, "engine.source="+e.Socket())
 	site := siteDNS(t, e)
 	shared, disk := filepath.Join(e.Dir, "shared"), filepath.Join(e.Dir, "disk")
-	const prepare = `mkdir "$0" "$1"; cp "$2" "$0/weft"; cp /var/cache/weft/debs/$3 "$0"`
-	if _, err := harness.Output(exec.Command("sh", "-ec", prepare, shared, disk, harness.Suite.Weft, resolverPackages[service])); err != nil {
-		t.Fatalf("needs the package that hack/deps.sh nightly downloads: %v", err)
-	}
+	packages := commandOutput(t, "../hack/resolver-packages.sh", service)
+	const prepare = `mkdir "$0" "$1"; cp "$2" "$0/weft"; cp "$3"/*.deb "$0"`
+	commandOutput(t, "sh", "-ec", prepare, shared, disk, harness.Suite.Weft, packages)
 	boot := func(what, script string) {
 		t.Helper()
 		c := exec.Command("../hack/systemd.sh", shared, "bash", "-ec", hostScript+script)

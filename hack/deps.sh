@@ -33,8 +33,8 @@ missing=()
 for p in "${need[@]}"; do
 	dpkg-query -W -f '${Status}' "$p" 2>/dev/null | grep -q 'ok installed' || missing+=("$p")
 done
-# download fetches packages that only test hosts install: here, they would start
-# Neutron, or take over this machine's DNS. Kea is from another release of Debian.
+# download fetches programs that must not be installed: here, their packages would start
+# Neutron, or take over this machine's network. Kea is from another release of Debian.
 download() {
 	[ "$tier" = test ] || "$(dirname "$0")/kea.sh" >/dev/null
 	[ "$tier" = test ] || "$(dirname "$0")/neutron.sh" >/dev/null
@@ -44,21 +44,6 @@ download() {
 	"$(dirname "$0")/docker-compose.sh" >/dev/null || echo "hack/deps.sh: no Compose 5, which the e2e lanes of make nightly need" >&2
 	"$(dirname "$0")/postgres.sh" >/dev/null
 	"$(dirname "$0")/managers.sh" >/dev/null
-	local p
-	mkdir -p /var/cache/weft/debs
-	for p in dnsmasq=dnsmasq-base systemd-resolved=systemd; do # each with the version of the other
-		local name=${p%=*} version
-		version=$(dpkg-query -W -f '${Version}' "${p#*=}")
-		compgen -G "/var/cache/weft/debs/${name}_${version}_*.deb" >/dev/null && continue
-		(cd /var/cache/weft/debs && rm -f "$name"_*.deb && apt-get download -q "$name=$version") ||
-			echo "hack/deps.sh: no $name $version, which make nightly needs; upgrade ${p#*=}" >&2
-	done
-	local dir=/var/cache/weft/debs/network-manager
-	if ! compgen -G "$dir/network-manager_*.deb" >/dev/null; then
-		mkdir -p $dir
-		(cd $dir && apt-get download -q libndp0 libnm0 network-manager) ||
-			echo "hack/deps.sh: no network-manager, which make nightly needs" >&2
-	fi
 }
 [ ${#missing[@]} -eq 0 ] && { download; exit 0; }
 echo "installing: ${missing[*]}"
