@@ -38,12 +38,12 @@ NO_SKIPS   := REQUIRE_NETNS=1 REQUIRE_PROGRAMS=1
 ALL        := WEFT_TEST_ALL=1
 
 # Compilers, tests, engines and their clients collect garbage less often. A plugin in an engine has its own environment.
-build quick test test-all: export GOGC := 400
+build quick test test-landing test-all: export GOGC := 400
 
-.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-lanes test-all test-all-lanes nightly nightly-lanes valid-test-lanes valid-test-all-lanes valid-nightly-lanes quick everyday unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site guarantees older-engines engine released soak vm old-kernel vm-test boot fuzz lint bench bench-all deps deps-all clean
+.PHONY: cytoscape help build weft-ipam plugin bundle plugin-arm64 release release-test install run test test-lanes test-landing test-landing-lanes shares test-one test-all test-all-lanes nightly nightly-lanes valid-share valid-test-lanes valid-test-landing-lanes valid-test-all-lanes valid-nightly-lanes quick everyday essential e2e-share unit unprivileged race unraced daemon root e2e e2e-20 e2e-26 e2e-28 e2e-29 e2e-site guarantees older-engines engine released soak vm old-kernel vm-test boot fuzz lint bench bench-all deps deps-all clean
 
 help: ## list the targets
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 15
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 20
 
 build: ## build the static program as build/weft; ARCH=arm64 builds build/weft-arm64
 	CGO_ENABLED=0 GOARCH=$(ARCH) $(GO) build -trimpath \
@@ -87,14 +87,14 @@ run: root plugin ## start Docker if needed, install the plugin, and show two con
 quick: ## run the short tests of the packages that a change affects; needs neither root nor Docker
 	$(GO) test -vet=off -p 4 -parallel 4 ./driver ./...
 
-# make test, make test-all and make nightly each run a list of targets, their lanes. LANES selects some of them. On
-# GitHub, each lane is a job.
+# make test, make test-landing, make test-all and make nightly each run a list of targets, their lanes. LANES selects
+# some of them. On GitHub, each lane is a job.
 LANES = $(ALL_LANES)
 
 # Among the first prerequisites, so that nothing is built in vain. A target for each list, because make runs each once.
-valid-test-lanes valid-test-all-lanes valid-nightly-lanes:
+valid-test-lanes valid-test-landing-lanes valid-test-all-lanes valid-nightly-lanes:
 	@if [ -z '$(strip $(LANES))' ] || [ -n '$(filter-out $(ALL_LANES),$(LANES))' ]; then
-		echo "LANES=$(LANES): not a list of lanes; choose from $(ALL_LANES)" >&2
+		echo "LANES=$(LANES): not a list of lanes; choose from $(ALL_LANES), and put several in quotes" >&2
 		exit 2
 	fi
 
@@ -109,6 +109,28 @@ test-lanes: valid-test-lanes ## list the targets that make test runs
 test: root valid-test-lanes deps plugin ## run the short tests, and the basic end-to-end tests with the local Docker (root, Debian)
 	hack/lanes.sh '$(filter $(LANES),$(TEST_ENGINE))' '$(filter $(LANES),$(TEST_BESIDE))'
 
+# The lanes of the share depend on the commit, or on SHARE.
+SHARE_LANES = $(shell SHARE='$(SHARE)' hack/share.sh lanes)
+test-landing test-landing-lanes: ALL_LANES = essential lint $(SHARE_LANES)
+
+valid-share:
+	@number=$$(hack/share.sh number)
+	echo "share $$number" >&2
+
+test-landing-lanes: valid-share valid-test-landing-lanes ## print this commit's share, and list the targets that make test-landing runs
+	@echo $(LANES)
+
+# Installing packages leaves a processor idle, so the linter runs beside that. The share runs beside the essential tests.
+test-landing: root valid-share valid-test-landing-lanes plugin ## run the other checks that a change must pass, with one share of the long tests; SHARE=3 selects it (root)
+	ENGINE=29 hack/lanes.sh $(if $(filter $(LANES),essential e2e-share),engine,deps-all) '$(filter $(LANES),lint)'
+	hack/lanes.sh '$(filter $(LANES),essential)' '$(filter $(LANES),e2e-share)' '$(filter $(LANES),$(filter-out e2e-share,$(SHARE_LANES)))'
+
+shares: ## list the shares of make test-landing, with their lengths
+	@hack/share.sh summary
+
+test-one: root ## run one test in each lane that has it; TEST=TestName or TEST=TestName/subtest names it (root)
+	@$(NO_SKIPS) CONCURRENT='$(CONCURRENT)' hack/one-test.sh
+
 # The three lists run side by side.
 TEST_ALL_ENGINE := e2e-29
 TEST_ALL_LONG   := vm old-kernel unraced race
@@ -119,7 +141,7 @@ test-all-lanes: valid-test-all-lanes ## list the targets that make test-all runs
 	@echo $(LANES)
 
 # The engine is built first. Its tests wait a lot, and so should run beside the compilers and the linter, not after them.
-test-all: root valid-test-all-lanes deps-all plugin ## run the other checks that a change must pass: end-to-end, long, kernel, race, lint, release (root)
+test-all: root valid-test-all-lanes deps-all plugin ## run the checks beyond make test at once: end-to-end, long, kernel, race, lint, release (root)
 	$(if $(filter $(LANES),$(TEST_ALL_ENGINE)),hack/engine.sh 29)
 	hack/lanes.sh '$(filter $(LANES),$(TEST_ALL_ENGINE))' '$(filter $(LANES),$(TEST_ALL_LONG))' '$(filter $(LANES),$(TEST_ALL_REST))'
 
@@ -140,22 +162,32 @@ nightly: root nightly-lanes deps-all plugin ## run all tests on four Docker vers
 	FUZZTIME=60s hack/lanes.sh '$(filter $(LANES),$(NIGHTLY_ALONE))' || failed=1
 	exit $$failed
 
-# e2e_tier runs the tests that are marked //tier:TARGET.
-define e2e_tier
+# listed_tests runs the tests that a command lists, and fails if one does not exist. Its second argument has flags and
+# packages for go test.
+define listed_tests
 	mkdir -p build
-	hack/tier.sh $@ >build/$@.txt
-	$(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd,grpcnotrace -count=1 -parallel 10 -timeout 20m \
-		-run "$$(hack/test-list.sh pattern build/$@.txt)" -v ./e2e/ | tee build/$@.log
+	$(1) >build/$@.txt
+	$(NO_SKIPS) $(GO) test -vet=off -tags=e2e,nosystemd,grpcnotrace -count=1 -v \
+		-run "$$(hack/test-list.sh pattern build/$@.txt)" $(2) | tee build/$@.log
 	hack/test-list.sh check build/$@.txt build/$@.log
 endef
 
 everyday: ## run the end-to-end tests marked //tier:everyday with this machine's Docker
 	export ENGINE=
-	$(e2e_tier)
+	$(call listed_tests,hack/tier.sh $@,-parallel 10 -timeout 20m ./e2e)
+
+essential: ## run the tests marked //tier:essential with Docker 29: stored sets, upgrades, guarantees, what is closed
+	export ENGINE=29 REQUIRE_HISTORY=1 $(ALL)
+	$(call listed_tests,hack/tier.sh $@,-parallel 3 -timeout 40m ./e2e ./e2e/daemon ./cmd/weft)
+
+e2e-share: ## run the end-to-end tests of one share with Docker 29, with their nightly cases; SHARE=3 selects it
+	export ENGINE=29 REQUIRE_HISTORY=1 WEFT_NIGHTLY=1
+	elsewhere=$$(hack/share.sh elsewhere | hack/test-list.sh pattern -)
+	$(call listed_tests,hack/share.sh tests,-skip "$$elsewhere" -parallel 5 -timeout 40m ./e2e)
 
 older-engines: ## run the end-to-end tests marked //tier:older-engines with Docker 20.10
 	export ENGINE=20 $(ALL)
-	$(e2e_tier)
+	$(call listed_tests,hack/tier.sh $@,-parallel 10 -timeout 20m ./e2e)
 
 unit: ## run go test ./..., and fail if a test lacks root or a program (root)
 	$(if $(SHORTENED),install -D -m 644 /dev/null '$(SHORTENED)')
@@ -228,7 +260,7 @@ soak: deps-all plugin ## run the endurance tests: long cluster outages, 200 host
 
 # vm_tests compiles the tests of the list VM_LIST, and runs them in a virtual machine.
 define vm_tests
-	export VM_RUN='$(VM_RUN)' VM_BENCH='$(VM_BENCH)' WEFT_NIGHTLY='$(WEFT_NIGHTLY)'
+	export VM_RUN='$(value VM_RUN)' VM_BENCH='$(VM_BENCH)' WEFT_NIGHTLY='$(WEFT_NIGHTLY)'
 	rm -rf build/$@ && mkdir -p build/$@
 	for p in $$(hack/vm-tests.sh packages); do
 		$(GO) test -c -vet=off -ldflags '-s -w' -tags=e2e,nosystemd,grpcnotrace -o build/$@/$${p##*/}.test ./$$p

@@ -54,7 +54,7 @@ func TestDocsYAMLBlocksComeFromTestedExamples(t *testing.T) {
 	}
 }
 
-// TestDockerfileMatchesMakefileAndGoVersion reads the Dockerfile, which only `make nightly` builds. It must copy files
+// TestDockerfileMatchesMakefileAndGoVersion reads the Dockerfile, which only a nightly test builds. It must copy files
 // that exist, build as the Makefile does, and create the same root as hack/plugin.sh. The pages must name the same Go
 // version.
 func TestDockerfileMatchesMakefileAndGoVersion(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
+//tier:older-engines only these engines need pins
 func TestPinSurvivesPowerCutAtEveryStep(t *testing.T) {
 	t.Parallel()
 	if harness.Suite.Version.Major >= 29 {

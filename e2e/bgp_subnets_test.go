@@ -359,7 +359,7 @@ func (s *routedSite) secondBIRD(t *testing.T) {
 	t.Run("cut off", s.cutOff)
 }
 
-// birdImage provides the image of the routed example, whose copy is in dir. In `make nightly`, Compose builds the
+// birdImage provides the image of the routed example, whose copy is in dir. As a nightly case, Compose builds the
 // example's Dockerfile, on a base that stands in for the official image, because no registry is in reach. Other runs
 // import this machine's BIRD, which is the same package.
 func birdImage(t *testing.T, e *harness.Engine, dir string) {

@@ -19,9 +19,11 @@ import (
 // TestBundleInstallsAndUpgradesOnSwarmLeader installs the bundle with Docker's own commands, and then an earlier release
 // for a swarm. `weft upgrade` replaces that on the swarm leader, whose records have no copy in the kernel,
 // while a service's tasks run.
+//
+//tier:essential the upgrade of a swarm from the last release
 func TestBundleInstallsAndUpgradesOnSwarmLeader(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeSwarmLeader, releasetest.Last, releasetest.ThirdStable)
+	releasetest.ForEach(t, upgradeSwarmLeader, releasetest.Last, releasetest.FourthStable, releasetest.ThirdStable)
 }
 
 func upgradeSwarmLeader(t *testing.T, commit string) {

@@ -48,9 +48,9 @@ var (
 // after the README's examples, after a restart of the network manager, and after weft is uninstalled.
 //
 // The record has leases, addresses, names at the router and in mDNS, default routes, resolver, wait-online, what the
-// host forwards, and the kinds of frames at its switch port. Each comparison also watches the idle port. Before
-// landing, the host runs systemd-networkd. The nightly run adds NetworkManager, dhcpcd, ConnMan and ifupdown2, and
-// longer idle periods.
+// host forwards, and the kinds of frames at its switch port. Each comparison also watches the idle port. In
+// make test-all, the host runs systemd-networkd. The nightly cases add NetworkManager, dhcpcd, ConnMan and ifupdown2,
+// and longer idle periods.
 func TestBystandersNoticeOnlyAllowedDifferences(t *testing.T) {
 	t.Parallel()
 	if harness.Suite.Version.Major < 29 {

@@ -28,6 +28,8 @@ const promisesBeforeLanding = `^(bridge-(internal|egress-none|closed-but-lan|clo
 // The site is a home network with a provider's IPv6 prefix, a NAS, and the internet behind a router. Containers send
 // through each of their interfaces, and a path out is open if one packet or DNS query arrives. The test tries all paths
 // again after down and up, during and after reloads of the firewall, and with second networks.
+//
+//tier:essential each way of closing a network
 func TestWhatIsClosedStaysClosed(t *testing.T) {
 	t.Parallel()
 	onlyWithCurrentDrivers(t)

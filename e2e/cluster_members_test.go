@@ -98,7 +98,7 @@ func TestClusterOutlivesHostsThatMadeItsTokens(t *testing.T) {
 // TestSwarmForgetsRemovedNode checks a manager, and a worker without Docker's socket.
 func TestSwarmForgetsRemovedNode(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "three nodes; before landing, see TestOnlyListedMembersForgetOnlyUnlistedHosts")
+	harness.OnlyNightly(t, "three nodes; in make test-all, see TestOnlyListedMembersForgetOnlyUnlistedHosts")
 	all := harness.NewMembers(t, 3)
 	manager, rest, dead := all[0], all[:2], all[2]
 	manager.InstallPlugin(t, "SCOPE=global", "engine.source="+manager.Socket())

@@ -43,7 +43,7 @@ var dhcpSetups = []dhcpSetup{
 // server must agree with Docker.
 func TestLeaseLifeAtEachDHCPServer(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "seven hosts wait for renewals; before landing, see TestContainersLeaseAddressesFromDHCPServer")
+	harness.OnlyNightly(t, "seven hosts wait for renewals; in make test-all, see TestContainersLeaseAddressesFromDHCPServer")
 	if harness.Suite.Version.Major < 29 {
 		t.Skip("earlier engines send no names of containers")
 	}

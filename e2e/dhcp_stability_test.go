@@ -17,7 +17,7 @@ import (
 // containers in every possible way, and checks their addresses.
 func TestExamplesKeepAddressesWhenRecreated(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "many restarts; before landing, see TestAddressesSurviveRestartsAndReboot")
+	harness.OnlyNightly(t, "many restarts; in make test-all, see TestAddressesSurviveRestartsAndReboot")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	for name, cmd := range substituteImages {
@@ -170,7 +170,7 @@ func TestReservationsWorkWithoutContainerNames(t *testing.T) {
 
 func TestPluginKilledDuringDHCPKeepsLeasesConsistent(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "kills under load; before landing, see TestKillsWhileLeasingLoseNoLease")
+	harness.OnlyNightly(t, "kills under load; in make test-all, see TestKillsWhileLeasingLoseNoLease")
 	e := newLANWorld(t).Engine
 	s := e.LAN.DHCPHost(t)
 	// With keep=0, a removed container leaves no lease for its name, so each lease without a container is due to a kill.

@@ -411,7 +411,7 @@ func (h home) wol(t *testing.T) {
 	await(t, h.heardOnLAN, harness.Host4+` > 255.255.255.255:9 "\xff\xff\xff\xff\xff\xfffirst!`, harness.Host4+` > 198.51.100.255:7 "\xff\xff\xff\xff\xff\xffsecond`)
 }
 
-// twice adds a second relay to the LAN: that of another network, or in make nightly that of another host.
+// twice adds a second relay to the LAN: that of another network, or with the nightly cases that of another host.
 func (h home) twice(t *testing.T) {
 	t.Helper()
 	e := h.e

@@ -79,7 +79,7 @@ func followRestoredFile(u advisee) {
 
 func TestPortsThatDockerKnowsByChanceAreNamed(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "differs by engine; before landing, see TestOlderDockerKnowsPortsOnlyThroughTheGatewayNetwork")
+	harness.OnlyNightly(t, "differs by engine; in make test-all, see TestOlderDockerKnowsPortsOnlyThroughTheGatewayNetwork")
 	runAdviceCases(t, []adviceCase{{"migrated", migrateBesideDockerBridge}})
 }
 
@@ -105,7 +105,7 @@ func migrateBesideDockerBridge(u advisee) {
 
 func TestDoctorsCuresWorkWithTraefikAndPrometheus(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "needs the real programs; before landing, see TestDoctorKnowsWhatMigrateKnows")
+	harness.OnlyNightly(t, "needs the real programs; in make test-all, see TestDoctorKnowsWhatMigrateKnows")
 	runAdviceCases(t, []adviceCase{{"traefik", cureTraefik}, {"prometheus", curePrometheus}})
 }
 

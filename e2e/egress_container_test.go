@@ -124,6 +124,7 @@ func explain(tb testing.TB, e *harness.Engine, from, to string) (string, error) 
 // container that never stops sending. The package driver has a test with many more faults.
 //
 //tier:older-engines egress=container:NAME is refused
+//tier:essential nothing bypasses a VPN
 func TestVPNExampleLeaksNothingOutsideTunnel(t *testing.T) {
 	t.Parallel()
 	const vpn, web = "example-vpn-1", "example-web-1"

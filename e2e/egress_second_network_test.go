@@ -13,6 +13,8 @@ import (
 
 // TestSecondNetworkLeaksNothingWhileVPNIsDown has apps behind an egress gateway that does not run, and on the network of
 // a proxy. The client's machine is the internet, and has a private address too.
+//
+//tier:essential a second network does not bypass a VPN
 func TestSecondNetworkLeaksNothingWhileVPNIsDown(t *testing.T) {
 	t.Parallel()
 	const private = "192.168.77.5"

@@ -57,7 +57,7 @@ func TestExplainWatchesDeviceThroughNAT(t *testing.T) {
 		explainSays(t, h.Engine, client, web, "reaches web:80.\n<nil>")
 	})
 	t.Run("host access by IPv6", func(t *testing.T) {
-		harness.OnlyNightly(t, "waits for the guard to end; before landing, see TestGuardRemedyOpensOneLANContainer")
+		harness.OnlyNightly(t, "waits for the guard to end; in make test-all, see TestGuardRemedyOpensOneLANContainer")
 		keepDialing(t, device, web6)
 		do := explainSays(t, h.Engine, "fd05::2", web6, "does not reach", "docs/firewall.md#vpn-clients-and-lan-containers")
 		_, commands, _ := strings.Cut(do, "): ")

@@ -119,7 +119,7 @@ func (h ufwHost) checkUFWBlocksDNS(t *testing.T) {
 // usual NAT rule, and then with the lines of the manual.
 func TestFlowsResumeAfterWgQuickGatewayRestarts(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "restarts of a tunnel; before landing, see TestVPNExampleLeaksNothingOutsideTunnel")
+	harness.OnlyNightly(t, "restarts of a tunnel; in make test-all, see TestVPNExampleLeaksNothingOutsideTunnel")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	vpnProvider(t, e)

@@ -49,7 +49,7 @@ func TestInternalNetworkUsesFastPathAndBigTCP(t *testing.T) {
 // by the fast path.
 func TestFastPathsOfTwoInstancesSurviveReinstall(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "two plugins; before landing, see TestInternalNetworkUsesFastPathAndBigTCP")
+	harness.OnlyNightly(t, "two plugins; in make test-all, see TestInternalNetworkUsesFastPathAndBigTCP")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	second := e.Instance(t, "second", "INSTANCE=second")

@@ -60,8 +60,8 @@ func TestMigrateRefusesOrKeepsEveryPathUnderGeneratedRules(t *testing.T) {
 			t.Errorf("%d of %d sets are refused although no path differs, want at most a tenth", c.FalseRefusals, c.Sets)
 		}
 	})
-	const setsForEachHost = 125
-	for host, share := range slices.Collect(slices.Chunk(sets, setsForEachHost)) {
+	const setsForEachHost = 63 // A host tries its sets one after the other, and must fit into a share of a landing.
+	for host, own := range slices.Collect(slices.Chunk(sets, setsForEachHost)) {
 		t.Run(fmt.Sprint("host", host+1), func(t *testing.T) {
 			t.Parallel()
 			trial := rulesTrial{adminrules.NewSite(t), weft, counts}
@@ -70,8 +70,8 @@ func TestMigrateRefusesOrKeepsEveryPathUnderGeneratedRules(t *testing.T) {
 					trial.try(t, set, true)
 				}
 			}
-			for i, set := range share {
-				if i == len(share)/2 {
+			for i, set := range own {
+				if i == len(own)/2 {
 					trial.RenewNATTables(t)
 				}
 				trial.try(t, set, false)

@@ -56,6 +56,8 @@ var searchPlans = []searchPlan{
 }
 
 // TestGuaranteesHoldInGeneratedHistories looks for a history that breaks a promise of docs/guarantees.md.
+//
+//tier:essential the fixed seeds of the guarantees
 func TestGuaranteesHoldInGeneratedHistories(t *testing.T) {
 	t.Parallel()
 	for _, plan := range searchPlans {
@@ -96,8 +98,8 @@ func TestGuaranteesHoldInSavedHistories(t *testing.T) {
 				t.Run(filepath.Base(file), func(t *testing.T) {
 					t.Parallel()
 					hasEngines := plan.way != guarantees.Quick && plan.way != guarantees.Cluster
-					beforeLanding := strings.HasSuffix(file, "every-event.txt") || strings.HasSuffix(file, "pinned-restarts.txt")
-					if hasEngines && !beforeLanding {
+					inTestAll := strings.HasSuffix(file, "every-event.txt") || strings.HasSuffix(file, "pinned-restarts.txt")
+					if hasEngines && !inTestAll {
 						harness.OnlyNightly(t, "an engine for each history")
 					}
 					replay(t, plan.way, file)

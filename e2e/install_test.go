@@ -121,7 +121,7 @@ func (h installHost) firewallCmd(t *testing.T, args ...string) string {
 
 func TestInstallUndoesUpgradesAndUninstalls(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, installOverRelease, releasetest.Last, releasetest.ThirdStable)
+	releasetest.ForEach(t, installOverRelease, releasetest.Last, releasetest.FourthStable, releasetest.ThirdStable)
 }
 
 func installOverRelease(t *testing.T, commit string) {
@@ -214,7 +214,7 @@ func TestInstallAddsManPagesAndCompletion(t *testing.T) {
 func TestCommandOfEarlierReleaseUpgradesWithThisBundle(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "an upgrade by the command of an earlier release")
-	releasetest.ForEach(t, upgradeByEarlierCommand, releasetest.Last, releasetest.ThirdStable)
+	releasetest.ForEach(t, upgradeByEarlierCommand, releasetest.Last, releasetest.FourthStable, releasetest.ThirdStable)
 }
 
 func upgradeByEarlierCommand(t *testing.T, commit string) {

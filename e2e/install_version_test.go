@@ -24,7 +24,7 @@ func renumberedBundle(t *testing.T, number string) string {
 
 func TestInstallKeepsNewerPlugin(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "two upgrades; before landing, see TestOnlyLowerNumbersAreRefused")
+	harness.OnlyNightly(t, "two upgrades; in make test-all, see TestOnlyLowerNumbersAreRefused")
 	h := newInstallHost(t, nil)
 	h.Must(t, "plugin", "create", harness.PluginName, renumberedBundle(t, release.Version))
 	h.prints(t, "install", "+ weft upgrade") // Another build of the same number is replaced.
@@ -48,7 +48,7 @@ func TestInstallKeepsNewerPlugin(t *testing.T) {
 
 func TestOldPluginIsUpgradedOnlyWithStoppedContainers(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "an upgrade from 1.0.0; before landing, see TestOldPluginIsRefusedOnlyUnderItsRunningContainers")
+	harness.OnlyNightly(t, "an upgrade from 1.0.0; in make test-all, see TestOldPluginIsRefusedOnlyUnderItsRunningContainers")
 	earlier := releasetest.Bundle(t, releasetest.FirstStable)
 	h := newInstallHost(t, nil)
 	h.Must(t, "plugin", "create", harness.PluginName, earlier)

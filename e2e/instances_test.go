@@ -74,7 +74,7 @@ func TestLocalAndSwarmInstancesDoNotInterfere(t *testing.T) {
 // instance may mistake the other's addresses or ports for leftovers of its own.
 func TestTwoInstancesShareAddressServerAndOVS(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "two plugins; before landing, see TestLocalAndSwarmInstancesDoNotInterfere")
+	harness.OnlyNightly(t, "two plugins; in make test-all, see TestLocalAndSwarmInstancesDoNotInterfere")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	both := []*harness.Engine{e, e.Instance(t, "weft-two", "INSTANCE=two")}
@@ -127,7 +127,7 @@ func TestTwoInstancesShareAddressServerAndOVS(t *testing.T) {
 // stay in force while the other one changes or the other plugin is killed.
 func TestPoliciesOfTwoInstancesAreIndependent(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "two plugins; before landing, see TestFirewallsOfTwoInstancesCoexist")
+	harness.OnlyNightly(t, "two plugins; in make test-all, see TestFirewallsOfTwoInstancesCoexist")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	second := e.Instance(t, "second", "INSTANCE=second")

@@ -17,7 +17,7 @@ import (
 // each start and stop on the LAN.
 func TestPluginKilledUnderLoadOnLANLeaksNothing(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "kills under load; before landing, see TestPluginKilledUnderLoadLeaksNothing")
+	harness.OnlyNightly(t, "kills under load; in make test-all, see TestPluginKilledUnderLoadLeaksNothing")
 	w := newLANWorld(t)
 	e := w.Engine
 	e.WeftNetwork(t, "lan", lan4Args("-o", "mode=macvlan", "-o", "host_access=true")...)

@@ -344,7 +344,7 @@ func (h subnetRouter) checkNftablesInput(t *testing.T) {
 
 func TestManualsUFWRulesWorkBesideTailscale(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "before landing, see TestManualsRulesWorkBesideTailscale")
+	harness.OnlyNightly(t, "in make test-all, see TestManualsRulesWorkBesideTailscale")
 	for _, order := range chainOrders {
 		t.Run(string(order), func(t *testing.T) {
 			e := harness.NewEngine(t, nil)
@@ -403,7 +403,7 @@ func (h subnetRouter) checkUFWRulesForPorts(t *testing.T) {
 
 func TestManualsFirewalldRulesWorkBesideTailscale(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "before landing, see TestManualsRulesWorkBesideTailscale")
+	harness.OnlyNightly(t, "in make test-all, see TestManualsRulesWorkBesideTailscale")
 	for _, order := range chainOrders {
 		t.Run(string(order), func(t *testing.T) {
 			e := newFirewalldHost(t)

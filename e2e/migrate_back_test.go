@@ -13,7 +13,7 @@ import (
 
 func TestMigrateHasWaysBack(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "rarer ways back; before landing, see TestMigrateKeepsVolumesThroughKillUndoAndRollback")
+	harness.OnlyNightly(t, "rarer ways back; in make test-all, see TestMigrateKeepsVolumesThroughKillUndoAndRollback")
 	runAdviceCases(t, []adviceCase{
 		{"skipped", repairSkippedOverride},
 		{"edited", undoEditedOverrideWithDisabledPlugin},

@@ -86,7 +86,7 @@ func (c combined) started(t *testing.T) {
 // second network, a killed plugin, a killed engine whose containers keep running, and a reboot.
 func TestMixedNetworksSurviveKillsAndReboot(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "many restarts; before landing, see TestGuaranteesHoldInGeneratedHistories")
+	harness.OnlyNightly(t, "many restarts; in make test-all, see TestGuaranteesHoldInGeneratedHistories")
 	c := combined{Engine: harness.NewEngine(t, map[string]any{"live-restore": true})}
 	c.InstallPlugin(t)
 	c.second = newNeighbor(t, c.Engine).Engine

@@ -13,7 +13,7 @@ import (
 // different groups at each. The second has the engine's IPAM.
 func TestOverlaysWithOneSubnetStayApart(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "two engines; before landing, see TestTenantsSpanHostsInOneSubnet")
+	harness.OnlyNightly(t, "two engines; in make test-all, see TestTenantsSpanHostsInOneSubnet")
 	all := harness.NewMembers(t, 2)
 	all.Join(t)
 	overlays := []struct {

@@ -18,7 +18,7 @@ import (
 // has the same network, without its own range.
 func TestOverlaySharesAddressesThroughEtcd(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "three engines; before landing, see TestSharedPoolsStayConsistentAcrossKills")
+	harness.OnlyNightly(t, "three engines; in make test-all, see TestSharedPoolsStayConsistentAcrossKills")
 	all := harness.NewMembers(t, 3)
 	client := all[0].LAN.Client
 	etcd := harness.EtcdOn(t, client)

@@ -61,7 +61,7 @@ func countLogLines(tb testing.TB, e *harness.Engine, what string) int {
 //tier:soak faults that last for minutes
 func TestOverlayRecoversFromHostAndNetworkFaults(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "three engines; before landing, see TestGuaranteesHoldInGeneratedHistories")
+	harness.OnlyNightly(t, "three engines; in make test-all, see TestGuaranteesHoldInGeneratedHistories")
 	t.Run("gossip", func(t *testing.T) {
 		t.Parallel()
 		overlayFaults(t, harness.NewLAN(t), nil)
@@ -359,7 +359,7 @@ func partition(t *testing.T, all harness.Members, d time.Duration, others string
 // also covers a host that never comes back.
 func TestOverlaySecretEncryptsGossipAndExcludesHosts(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "three engines; before landing, see TestGossipWithKeyEncryptsAllMessages")
+	harness.OnlyNightly(t, "three engines; in make test-all, see TestGossipWithKeyEncryptsAllMessages")
 	all := harness.NewMembers(t, 3)
 	one, two, three := all[0], all[1], all[2]
 	all.Join(t, "GRACE=20s")

@@ -74,7 +74,7 @@ func checkAddressMoves(t *testing.T, all harness.Members) {
 
 func TestOverlayAddressMovesBetweenHosts(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "three engines; before landing, see TestHostsOfTwoReleasesInteroperate")
+	harness.OnlyNightly(t, "three engines; in make test-all, see TestHostsOfTwoReleasesInteroperate")
 	all := harness.NewMembers(t, 3)
 	all.Join(t)
 	all.Network(t, "blue")

@@ -91,7 +91,7 @@ func checkCarries(t *testing.T, all harness.Members, network string, mtu int) {
 
 func TestOverlayMTUFollowsUnderlay(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "two engines; before landing, see TestNetworkMTUFollowsLoweredUnderlayMTU")
+	harness.OnlyNightly(t, "two engines; in make test-all, see TestNetworkMTUFollowsLoweredUnderlayMTU")
 	all := harness.NewMembers(t, 2)
 	all.Join(t)
 	checkOverlayMTUs(t, all)

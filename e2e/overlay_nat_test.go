@@ -15,7 +15,7 @@ import (
 // host's token.
 func TestOverlayHostBehindNATJoinsByToken(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "two engines; before landing, see TestHostBehindNATJoinsThroughOnePublicHost")
+	harness.OnlyNightly(t, "two engines; in make test-all, see TestHostBehindNATJoinsThroughOnePublicHost")
 	public := harness.NewMembers(t, 1)[0]
 	home := harness.NewLAN(t)
 	public.LAN.Plug(t, home.Wire, harness.UnderlayAddr(9)+"/24") // the home LAN's switch is also its router

@@ -40,6 +40,7 @@ func wantClosedToLAN(t *testing.T, e *harness.Engine, container, port string) {
 	}
 }
 
+//tier:essential an overlay's policy closes the outside too
 func TestPolicyOfAnOverlayLimitsTrafficWithTheOutside(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)
@@ -59,7 +60,7 @@ func TestPolicyOfAnOverlayLimitsTrafficWithTheOutside(t *testing.T) {
 }
 
 func TestPolicyOfASwarmsOverlayLimitsHostPortsButNotTheIngressNetwork(t *testing.T) {
-	harness.OnlyNightly(t, "a swarm; before landing, see TestPolicyOfAnOverlayLimitsTrafficWithTheOutside")
+	harness.OnlyNightly(t, "a swarm; in make test-all, see TestPolicyOfAnOverlayLimitsTrafficWithTheOutside")
 	t.Parallel()
 	nodes := harness.NewMembers(t, 1)
 	e := nodes[0]
@@ -95,7 +96,7 @@ func TestPolicyOfASwarmsOverlayLimitsHostPortsButNotTheIngressNetwork(t *testing
 }
 
 func TestUpgradeClosesOverlaysWhosePolicyWasBypassed(t *testing.T) {
-	harness.OnlyNightly(t, "an upgrade; before landing, see TestExistingOverlaySwitchesToDriverEgressWhenAContainerStarts")
+	harness.OnlyNightly(t, "an upgrade; in make test-all, see TestExistingOverlaySwitchesToDriverEgressWhenAContainerStarts")
 	earlier := releasetest.Bundle(t, releaseWithBypassedPolicies)
 	t.Parallel()
 	e := harness.NewEngine(t, nil)
@@ -166,7 +167,7 @@ func remediesOfBypassedPolicies(t *testing.T, h sharedHost) (commands []string) 
 }
 
 func TestRestoredPolicyOfAnOverlayLimitsTrafficWithTheOutside(t *testing.T) {
-	harness.OnlyNightly(t, "an engine of its own; before landing, see TestOverlayThatWillGetASavedPolicyReservesAGateway")
+	harness.OnlyNightly(t, "an engine of its own; in make test-all, see TestOverlayThatWillGetASavedPolicyReservesAGateway")
 	t.Parallel()
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t, "UNDERLAY=lan0")

@@ -83,7 +83,7 @@ func removeSoon(tb testing.TB, e *harness.Engine, network string) {
 // and leads again.
 func TestOverlaySwarmSurvivesLeaderChange(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "four nodes; before landing, see TestSwarmVNIAndKeySurviveLeaderChange")
+	harness.OnlyNightly(t, "four nodes; in make test-all, see TestSwarmVNIAndKeySurviveLeaderChange")
 	all := harness.NewMembers(t, 3)
 	first := all[0]
 	first.InitSwarm(t)

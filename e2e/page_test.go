@@ -17,7 +17,7 @@ import (
 
 func TestPageShowsContainersWithoutDockersSocket(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "another engine; before landing, see TestPageWorksInChromium")
+	harness.OnlyNightly(t, "another engine; in make test-all, see TestPageWorksInChromium")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t, "METRICS=:9793")
 	e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
@@ -38,7 +38,7 @@ func TestPageShowsContainersWithoutDockersSocket(t *testing.T) {
 
 func TestPageAndMetricsShowRefusedConnections(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "another engine; before landing, see TestPageWorksInChromium")
+	harness.OnlyNightly(t, "another engine; in make test-all, see TestPageWorksInChromium")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t, "engine.source="+e.Socket(), "METRICS=:9793")
 	// With Docker's IPAM, the names of the containers can only come from the socket.

@@ -27,7 +27,7 @@ var neverOpen = []string{
 // sends forbidden traffic.
 func TestPolicyChangesLeakNoPacketsAcrossHosts(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "two engines under a flood; before landing, see TestPolicyChangesLeakNoPacketsOnBridge")
+	harness.OnlyNightly(t, "two engines under a flood; in make test-all, see TestPolicyChangesLeakNoPacketsOnBridge")
 	all := harness.NewMembers(t, 2)
 	all.Join(t)
 	all.Network(t, "blue", "-o", "policy=closed", "-o", "allow=web -> api udp 53")
@@ -35,6 +35,8 @@ func TestPolicyChangesLeakNoPacketsAcrossHosts(t *testing.T) {
 }
 
 // TestPolicyChangesLeakNoPacketsOnBridge changes policies on a bridge network.
+//
+//tier:essential a change of a policy opens nothing in between
 func TestPolicyChangesLeakNoPacketsOnBridge(t *testing.T) {
 	t.Parallel()
 	e := harness.NewEngine(t, nil)

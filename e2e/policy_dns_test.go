@@ -15,6 +15,8 @@ import (
 
 // TestPolicyThatLetsNothingLeaveLetsNoDNSQueryLeave reads the log of the host's DNS server, while containers query
 // Docker's resolver, that server and weft's own, and while the policy opens and closes.
+//
+//tier:essential a closed network sends no DNS query
 func TestPolicyThatLetsNothingLeaveLetsNoDNSQueryLeave(t *testing.T) {
 	t.Parallel()
 	const gateway, address = "10.201.0.1", "192.0.2.7"

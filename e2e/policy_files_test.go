@@ -89,7 +89,7 @@ func (u *siteUser) awaitsNoFinding(code string) {
 
 func TestPolicyChangesFromFilesHostByHost(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "many recreations on two hosts; before landing, see TestPolicySetOnOneHostAppliesOnAll in e2e/daemon")
+	harness.OnlyNightly(t, "many recreations on two hosts; in make test-all, see TestPolicySetOnOneHostAppliesOnAll in e2e/daemon")
 	u := newSiteUser(t, twoHostSite(t))
 	explain := func(port string) string { return "weft explain web " + overlayDB + ":" + port }
 	awaitOverlay(t, u.hosts[0], "blue") // The hosts know each other afterwards.

@@ -52,10 +52,12 @@ func wantGroupMissing(t *testing.T, e *harness.Engine, want bool) {
 }
 
 // The container first runs under an earlier release. Its successor sends from its first moment.
+//
+//tier:essential deny rules hold through the upgrade from the last release
 func TestContainerWithoutGroupOptionStaysDenied(t *testing.T) {
 	t.Parallel()
 	needContainerNames(t)
-	releasetest.ForEach(t, loseGroupOptionAfterUpgrade, releasetest.Last, releasetest.ThirdStable)
+	releasetest.ForEach(t, loseGroupOptionAfterUpgrade, releasetest.Last, releasetest.FourthStable, releasetest.ThirdStable)
 }
 
 func loseGroupOptionAfterUpgrade(t *testing.T, commit string) {
@@ -146,7 +148,7 @@ func TestDenyRulesHoldWhenComposeRecreatesNetwork(t *testing.T) {
 func TestFormerGroupsHoldAcrossHosts(t *testing.T) {
 	t.Parallel()
 	needContainerNames(t)
-	harness.OnlyNightly(t, "two engines; before landing, see TestContainerWithoutGroupOptionStaysDenied")
+	harness.OnlyNightly(t, "two engines; in make test-all, see TestContainerWithoutGroupOptionStaysDenied")
 	all := harness.NewMembers(t, 2)
 	all.Join(t)
 	replacePluginFiles(t, all[1], releasetest.Bundle(t, releasetest.Last))

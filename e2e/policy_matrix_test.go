@@ -283,7 +283,7 @@ func randomPolicy(seed uint64) (policy string, want matrix) {
 }
 
 // checkOracle compares the matrix with the verdicts of "weft policy test" on this host, for one container of each
-// row. Except in `make nightly`, it tests only one kind of traffic per pair.
+// row. Without the nightly cases, it tests only one kind of traffic per pair.
 func checkOracle(tb testing.TB, e *harness.Engine, list []member, want matrix) {
 	tb.Helper()
 	all := harness.Nightly("weft policy test for all kinds of traffic")

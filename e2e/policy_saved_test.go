@@ -118,7 +118,7 @@ func TestPolicyOfCommandOutlastsComposeDownAndUp(t *testing.T) {
 
 func TestPolicyOfCommandFollowsTaskToNodeThatNeverHadNetwork(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "a swarm; before landing, see TestSwarmNetworkReturnsToNodeWithItsPolicy in driver")
+	harness.OnlyNightly(t, "a swarm; in make test-all, see TestSwarmNetworkReturnsToNodeWithItsPolicy in driver")
 	hosts := harness.NewMembers(t, 2)
 	for _, e := range hosts {
 		e.InstallPlugin(t, "SCOPE=global")

@@ -129,6 +129,8 @@ func TestPublishAddsPortsToRunningContainers(t *testing.T) {
 
 // TestPublishedPortStaysClosedIfPolicyIsLost removes and creates a network as `docker compose down` and `up` do.
 // The policy of its options changes each time, and so wins over that of the command.
+//
+//tier:essential a lost policy opens no port
 func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 	t.Parallel()
 	const policy = "policy=closed\nallow any -> * tcp 80\n"

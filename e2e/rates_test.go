@@ -21,7 +21,7 @@ import (
 // plugin is down, and after a container is reconnected with another rate.
 func TestRateLimitsAreEnforced(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "bulk traffic; before landing, see TestRateLimitsApplyPerContainer")
+	harness.OnlyNightly(t, "bulk traffic; in make test-all, see TestRateLimitsApplyPerContainer")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	e.WeftNetwork(t, "slow", "-o", "rate_out=40mbit", "-o", "rate_in=60mbit", "-o", "dscp=cs1")

@@ -60,7 +60,7 @@ func TestEveryPathMatchesDocker(t *testing.T) {
 func TestEveryPathBehindFirewallMatchesDocker(t *testing.T) {
 	t.Parallel()
 	onlyWithCurrentDrivers(t)
-	harness.OnlyNightly(t, "ufw and firewalld; before landing, see TestEveryPathMatchesDocker")
+	harness.OnlyNightly(t, "ufw and firewalld; in make test-all, see TestEveryPathMatchesDocker")
 	for name, start := range map[string]func(*testing.T, *harness.Engine){"ufw": bootWithUFW, "firewalld": bootWithFirewalld} {
 		t.Run(name, func(t *testing.T) {
 			plan := reachability.Plan{Layout: reachability.HomeServer(), Firewall: start, Explain: true, FirewallDropsForwarded: name == "ufw"}
@@ -73,7 +73,7 @@ func TestEveryPathBehindFirewallMatchesDocker(t *testing.T) {
 // fixed time limits.
 func TestEveryPathOfTaggedIPvlanMatchesDocker(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "ipvlan and VLAN tags; before landing, see TestEveryPathMatchesDocker")
+	harness.OnlyNightly(t, "ipvlan and VLAN tags; in make test-all, see TestEveryPathMatchesDocker")
 	harness.NeedKind(t, "ipvlan")
 	harness.NeedKind(t, "vlan")
 	compareEveryPath(t, reachability.Plan{Layout: reachability.TaggedIPvlan()}, []driverMix{onlyWeft, withHostAccess}, asBooted)
@@ -107,7 +107,7 @@ func compareEveryPath(t *testing.T, plan reachability.Plan, mixes []driverMix, c
 					if condition == asBooted && plan.Explain {
 						t.Run("explain", func(t *testing.T) {
 							if mix.name != mixedDrivers.name {
-								harness.OnlyNightly(t, "before landing, see the mixed drivers")
+								harness.OnlyNightly(t, "in make test-all, see the mixed drivers")
 							}
 							weft.CheckExplain(t, condition, *reachabilitySample)
 						})

@@ -300,7 +300,7 @@ func (a reinstallHost) afterReboot(t *testing.T) {
 // during traffic between their containers.
 func TestReinstallLosesNoTrafficBetweenHosts(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "two engines; before landing, see TestReinstalledPluginRestoresNetworks")
+	harness.OnlyNightly(t, "two engines; in make test-all, see TestReinstalledPluginRestoresNetworks")
 	all := harness.NewMembers(t, 2)
 	all.Join(t)
 	all.Network(t, "blue")

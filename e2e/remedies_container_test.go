@@ -75,7 +75,7 @@ var (
 
 var downContainerCases = []remedyCase{
 	{
-		finding: "container-cut-off", beforeLanding: true,
+		finding: "container-cut-off", inTestAll: true,
 		setUp: shell("network shop; start web --network shop"),
 		fault: func(u *siteUser) { setInterfaceDown(u.t, u.e, "web") },
 		types: []string{"docker restart web"},

@@ -41,7 +41,7 @@ const (
 // joinCases are about two containers that weft keeps apart.
 var joinCases = []remedyCase{
 	{
-		cause: "no-common-network", when: "in the README", question: "cache pihole:80", beforeLanding: true,
+		cause: "no-common-network", when: "in the README", question: "cache pihole:80", inTestAll: true,
 		setUp: startReadmeProject, leaves: unpinnedOnOlderEngines,
 		says: []string{ownNetwork, "at all ports", "Compose file"}, types: []string{createNetwork},
 		check: inOrder(staysClosed("cache", lanServer), lanNoticesCacheOnLAN),

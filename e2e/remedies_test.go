@@ -52,7 +52,7 @@ type remedyCase struct {
 
 	opensToLAN []string // what the LAN's client reaches only after a remedy of weft explain; see reachedFromLAN
 
-	beforeLanding bool // the case also runs outside of make nightly
+	inTestAll bool // the case also runs in make test-all, which omits the nightly cases
 }
 
 // step is a part of a case.
@@ -97,7 +97,7 @@ func TestPrintedRemediesCureTheirFaults(t *testing.T) {
 func (s remedySite) run(t *testing.T) {
 	t.Helper()
 	cases := s.cases
-	isNightly := func(c remedyCase) bool { return !c.beforeLanding }
+	isNightly := func(c remedyCase) bool { return !c.inTestAll }
 	if early := slices.DeleteFunc(slices.Clone(cases), isNightly); len(early) == 0 {
 		harness.OnlyNightly(t, "all cases")
 	} else if !harness.Nightly(t.Name() + ": most cases") {

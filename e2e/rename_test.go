@@ -74,7 +74,7 @@ networks:
 
 func TestRenamedComposeProjectKeepsAddressesAndPorts(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "before landing, see TestRenamedContainerKeepsAddressesAndPorts")
+	harness.OnlyNightly(t, "in make test-all, see TestRenamedContainerKeepsAddressesAndPorts")
 	if harness.Suite.Version.Major < 29 {
 		t.Skip("this engine does not tell the plugin a container's name")
 	}

@@ -16,7 +16,7 @@ import (
 // TestRoutedGroupsHoldAcrossHosts runs a routed network on two hosts of a cluster, with static routes between them.
 func TestRoutedGroupsHoldAcrossHosts(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "two engines; before landing, see TestRoutedGroupsFollowOtherHosts")
+	harness.OnlyNightly(t, "two engines; in make test-all, see TestRoutedGroupsFollowOtherHosts")
 	const db, web, guest, unadvertised = 11, 21, 22, 99 // the ends of the addresses
 	l := harness.NewLANOf(t, "lan0", "10.99.0.253/24", "fd99::253/64")
 	s := &routedPair{router: l.Client}

@@ -12,7 +12,7 @@ import (
 // The host has addresses in both subnets of the server, so the engine knows each as 0.0.0.0/0.
 func TestRestoreFindsBothFamiliesOfServerOnHostsLAN(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "a rare network; before landing, see TestReinstalledPluginRestoresNetworks")
+	harness.OnlyNightly(t, "a rare network; in make test-all, see TestReinstalledPluginRestoresNetworks")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	s := e.LAN.AddressServer(t)

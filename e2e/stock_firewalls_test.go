@@ -19,8 +19,8 @@ const publishingProject = `services:
 // stockRules adds the rules of a program to a host on which Docker runs.
 type stockRules func(*testing.T, *harness.Engine)
 
-// TestStockFirewallsRaiseNoAlarm moves a project on ordinary hosts. Before landing, the programs share two hosts. Each
-// also has a host of its own, because one program's rules could hide an alarm about another's.
+// TestStockFirewallsRaiseNoAlarm moves a project on ordinary hosts. In make test-all, the programs share two hosts.
+// Each also has a host of its own, because one program's rules could hide an alarm about another's.
 func TestStockFirewallsRaiseNoAlarm(t *testing.T) {
 	t.Parallel()
 	t.Run("all but firewalld", func(t *testing.T) {
@@ -210,7 +210,7 @@ func addCrowdSec(t *testing.T, e *harness.Engine) {
 
 // TestCrowdSecWithIPSetRaisesNoAlarm moves a shared network, because the file system with Compose has no ipset.
 func TestCrowdSecWithIPSetRaisesNoAlarm(t *testing.T) {
-	harness.OnlyNightly(t, "before landing, see TestStockFirewallsRaiseNoAlarm")
+	harness.OnlyNightly(t, "in make test-all, see TestStockFirewallsRaiseNoAlarm")
 	t.Parallel()
 	e := newStockHost(t)
 	e.Allow(" -I FORWARD ", 0, harness.HookMoves, "the engine inserts the rules of the network")
@@ -252,7 +252,7 @@ func addSwarmIngress(t *testing.T, e *harness.Engine) {
 
 // TestSwarmIngressRaisesNoAlarm has a real service, and also checks the stored copy of its rules.
 func TestSwarmIngressRaisesNoAlarm(t *testing.T) {
-	harness.OnlyNightly(t, "before landing, see TestStockFirewallsRaiseNoAlarm")
+	harness.OnlyNightly(t, "in make test-all, see TestStockFirewallsRaiseNoAlarm")
 	onlyWithCurrentDrivers(t)
 	if _, err := os.Stat("/proc/net/ip_vs"); err != nil {
 		netnstest.Lacks(t, "IPVS", err)

@@ -64,7 +64,7 @@ func (s sqlSession) ended() bool {
 
 // The clients are on a worker, which cannot ask the managers about tasks.
 func TestPostgreSQLConnectionsEndOnlyWhenNodeDies(t *testing.T) {
-	harness.OnlyNightly(t, "PostgreSQL on three nodes; before landing, see TestKeepaliveResetsIdleConnectionOnlyToLostTask")
+	harness.OnlyNightly(t, "PostgreSQL on three nodes; in make test-all, see TestKeepaliveResetsIdleConnectionOnlyToLostTask")
 	t.Parallel()
 	archive := harness.WrapInGzip(t, commandOutput(t, "../hack/postgres.sh"))
 	s := newDrainingSwarm(t, newCurrentHosts(t))

@@ -14,7 +14,7 @@ import (
 // No task uses the networks, so the kernel need not be able to encrypt.
 func TestEncryptedSwarmNetworkNeedsSecretAndShowsNoKey(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "a swarm; before landing, see TestNewEncryptedSwarmNetworkNeedsSecret")
+	harness.OnlyNightly(t, "a swarm; in make test-all, see TestNewEncryptedSwarmNetworkNeedsSecret")
 	u := newSiteUser(t, swarmNodeSite(t))
 	const create = "docker network create -d weft-swarm:latest -o encrypted=ipsec green"
 	joinOption := func() string { return u.runs(`docker network inspect -f '{{index .Options "weft.join"}}' green`) }

@@ -14,7 +14,7 @@ import (
 // that of weft's bridge.
 func TestContainersWorkWithTailscaleExitNode(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "before landing, see TestContainersWorkBesideHostVPN")
+	harness.OnlyNightly(t, "in make test-all, see TestContainersWorkBesideHostVPN")
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t)
 	e.WeftNetwork(t, "shop", "--subnet", net1, "--ipv6", "--subnet", net1v6)

@@ -15,9 +15,11 @@ import (
 
 // TestUpgradeAndRebootKeepDHCPAddresses upgrades an earlier release on a host with a board. The random DUID of 1.0.0 must
 // win over one that derives from the board, or the router would see new clients.
+//
+//tier:essential leases stay through the upgrade from the last release
 func TestUpgradeAndRebootKeepDHCPAddresses(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeAndReboot, releasetest.Last, releasetest.ThirdStable, releasetest.SecondStable, releasetest.FirstStable)
+	releasetest.ForEach(t, upgradeAndReboot, releasetest.Last, releasetest.FourthStable, releasetest.ThirdStable, releasetest.SecondStable, releasetest.FirstStable)
 }
 
 func upgradeAndReboot(t *testing.T, commit string) {

@@ -22,9 +22,11 @@ import (
 
 // TestUpgradeLosesNoTraffic installs an earlier release from a registry, and upgrades it under running containers, with
 // the commands of docs/upgrade.md. After a bundle that fails, the earlier release runs again.
+//
+//tier:essential the upgrade from the last release
 func TestUpgradeLosesNoTraffic(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeUnderTraffic, releasetest.Last, releasetest.ThirdStable)
+	releasetest.ForEach(t, upgradeUnderTraffic, releasetest.Last, releasetest.FourthStable, releasetest.ThirdStable)
 }
 
 func upgradeUnderTraffic(t *testing.T, commit string) {

@@ -39,9 +39,9 @@ download() {
 	[ "$tier" = test ] || "$(dirname "$0")/kea.sh" >/dev/null
 	[ "$tier" = test ] || "$(dirname "$0")/neutron.sh" >/dev/null
 	[ "$tier" = nightly ] || return 0
-	"$(dirname "$0")/traefik.sh" >/dev/null || echo "hack/deps.sh: no Traefik, which the e2e lanes of make nightly need" >&2
-	"$(dirname "$0")/caddy.sh" >/dev/null || echo "hack/deps.sh: no Caddy, which the e2e lanes of make nightly need" >&2
-	"$(dirname "$0")/docker-compose.sh" >/dev/null || echo "hack/deps.sh: no Compose 5, which the e2e lanes of make nightly need" >&2
+	"$(dirname "$0")/traefik.sh" >/dev/null || echo "hack/deps.sh: no Traefik, which the nightly tests of e2e/ need" >&2
+	"$(dirname "$0")/caddy.sh" >/dev/null || echo "hack/deps.sh: no Caddy, which the nightly tests of e2e/ need" >&2
+	"$(dirname "$0")/docker-compose.sh" >/dev/null || echo "hack/deps.sh: no Compose 5, which the nightly tests of e2e/ need" >&2
 	"$(dirname "$0")/postgres.sh" >/dev/null
 	"$(dirname "$0")/managers.sh" >/dev/null
 }

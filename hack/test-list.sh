@@ -9,9 +9,9 @@ pattern)
 	sed -e 's/[][().*+?{}|^$\\]/\\&/g' -e 's,/,$/^,g' -e 's/.*/^&$/' <<<"$names" | paste -sd'|'
 	;;
 check)
-	for name in $names; do
-		grep -qE -e "--- (PASS|SKIP): ${name}[ /]" "$3" || { echo "WRONG: $name is in $2 and did not run" >&2; exit 1; }
-	done
+	while read -r name; do
+		grep -qF -e"--- "{PASS,SKIP}": $name"{' ',/} "$3" || { echo "WRONG: $name is in $2 and did not run" >&2; exit 1; }
+	done <<<"$names"
 	;;
 *)
 	echo "usage: hack/test-list.sh pattern LIST | check LIST LOG" >&2

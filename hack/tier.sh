@@ -1,21 +1,22 @@
 #!/usr/bin/env bash
-# Lists the tests of e2e/ that belong to a tier: hack/tier.sh everyday | older-engines | soak
-# A test declares that in the last lines of its comment:
+# Lists the tests that belong to a tier: hack/tier.sh everyday | essential | older-engines | soak
+# They are in e2e/; essential ones may also be in e2e/daemon and cmd/weft.
+# A test declares its tier in the last lines of its comment:
 #   //tier:TIER REASON          the whole test
 #   //tier:TIER/SUBTEST REASON  one subtest, as go test prints it
 # The output has a line "TEST REASON" or "TEST/SUBTEST REASON" for each, which hack/test-list.sh reads.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-awk -v tier="${1:?usage: hack/tier.sh everyday | older-engines | soak}" '
+awk -v tier="${1:?usage: hack/tier.sh everyday | essential | older-engines | soak}" '
 function fail(message) {
 	print message >"/dev/stderr"
 	failed = 1
 }
 /^[ \t]*\/\/ *tier:/ {
 	place = FILENAME ":" FNR
-	if ($0 !~ /^\/\/tier:(everyday|older-engines|soak)(\/[^ ]+)? ./)
-		fail(place ": write //tier:everyday REASON, //tier:older-engines REASON or //tier:soak REASON")
+	if ($0 !~ /^\/\/tier:(everyday|essential|older-engines|soak)(\/[^ ]+)? ./)
+		fail(place ": write //tier:TIER REASON, where TIER is everyday, essential, older-engines or soak")
 	directives[++count] = $0
 	next
 }
@@ -35,4 +36,4 @@ END {
 	if (!found)
 		fail("no test has //tier:" tier)
 	exit failed
-}' e2e/*_test.go
+}' {e2e,e2e/daemon,cmd/weft}/*_test.go

@@ -1,4 +1,4 @@
-# What has to pass before a change lands, as in .ci/run: make test and make test-all, with a job for each lane.
+# make test and make test-all, with a job for each lane. The jobs run side by side, so no tests take turns as in .ci/run.
 name: test
 on:
   push:

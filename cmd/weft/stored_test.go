@@ -239,6 +239,8 @@ func (h *storedHost) start(t *testing.T) {
 
 // TestUpgradeLoadsStateOfEarlierReleases opens the state that released versions wrote, as an upgrade does with running containers and as a
 // reboot does.
+//
+//tier:essential the stored sets of all releases
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{

@@ -23,9 +23,11 @@ import (
 
 // The test upgrades two hosts while their containers exchange datagrams. No datagram may be lost, even while the new
 // release refuses to start.
+//
+//tier:essential the upgrade from the last release, on an overlay
 func TestUpgradeLosesNoOverlayTraffic(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, upgradeUnderTraffic, releasetest.Last, releasetest.ThirdStable)
+	releasetest.ForEach(t, upgradeUnderTraffic, releasetest.Last, releasetest.FourthStable, releasetest.ThirdStable)
 }
 
 func upgradeUnderTraffic(t *testing.T, commit string) {
@@ -85,7 +87,7 @@ type upgradeHost struct {
 func (h *upgradeHost) serve(program string) {
 	h.t.Helper()
 	cmd := exec.Command(program, "serve", "--socket", h.dir+"/p.sock", "--state", h.dir)
-	cmd.Env = servetest.Env("PEERS="+h.peer, "UNDERLAY=lan0")
+	cmd.Env = servetest.Env("PEERS="+h.peer, "SECRET=old", "UNDERLAY=lan0")
 	h.ns.Do(func() { h.Plugin = servetest.StartCommand(h.t, h.dir, cmd) })
 }
 

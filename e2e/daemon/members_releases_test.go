@@ -76,9 +76,10 @@ func (h *tokenHost) grants(method, body string) {
 	})
 }
 
+//tier:essential a shared space with the last release
 func TestHostGetsItsShareFromEarlierRelease(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, getShareFromRelease, releasetest.Last, releasetest.ThirdStable)
+	releasetest.ForEach(t, getShareFromRelease, releasetest.Last, releasetest.FourthStable, releasetest.ThirdStable)
 }
 
 func getShareFromRelease(t *testing.T, commit string) {

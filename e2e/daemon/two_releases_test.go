@@ -277,9 +277,11 @@ func (x *twoReleases) agree(when string) {
 
 // TestHostsOfTwoReleasesInteroperate runs a cluster with hosts of two releases, as during an upgrade or after one
 // host's downgrade.
+//
+//tier:essential a cluster with the last release
 func TestHostsOfTwoReleasesInteroperate(t *testing.T) {
 	t.Parallel()
-	releasetest.ForEach(t, interoperate, releasetest.Last, releasetest.ThirdStable)
+	releasetest.ForEach(t, interoperate, releasetest.Last, releasetest.FourthStable, releasetest.ThirdStable)
 }
 
 func interoperate(t *testing.T, commit string) {

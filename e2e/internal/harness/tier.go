@@ -9,8 +9,8 @@ import (
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 )
 
-// Nightly reports whether this run includes the slow cases that seldom change. The summary lists
-// the cases that are left to make nightly.
+// Nightly reports whether this run includes the slow cases that seldom change, as `make nightly` and the shares of
+// `make test-landing` do. The summary lists the cases that are left out.
 func Nightly(what string) bool {
 	if os.Getenv("WEFT_NIGHTLY") == "1" {
 		return true
@@ -19,7 +19,7 @@ func Nightly(what string) bool {
 	return false
 }
 
-// OnlyNightly skips a test except in `make nightly` and `make soak`.
+// OnlyNightly skips a test except in its share, in `make nightly` and in `make soak`.
 func OnlyNightly(t *testing.T, what string) {
 	t.Helper()
 	if !Soak() && !Nightly(t.Name()+": "+what) {
@@ -36,7 +36,7 @@ func OnlySoak(t *testing.T, what string) {
 	}
 }
 
-// Many returns the number of repetitions for a test: all in `make nightly`, otherwise enough to detect a fault.
+// Many returns the number of repetitions for a test: all if [Nightly] is true, otherwise enough to detect a fault.
 func Many(t *testing.T, all, enough int, what string) int {
 	t.Helper()
 	if Nightly(t.Name() + ": " + what) {

@@ -115,8 +115,8 @@ const newestEngine = 29
 // Never is an engine version that does not exist: no built-in driver has the option.
 const Never = 1 << 10
 
-// Everyday skips the built-in drivers' half of a table, except in `make nightly`. Every run compares weft with the
-// table's expected results. `make nightly` compares the built-in drivers too, and so shows that both agree.
+// Everyday skips the built-in drivers' half of a table, except with the nightly cases. Every run compares weft with the
+// table's expected results. The nightly cases compare the built-in drivers too, and so show that both agree.
 func Everyday(t *testing.T, table []Group) []Group {
 	t.Helper()
 	if harness.Nightly(t.Name() + ": the built-in driver's half, and with it the comparison") {

@@ -2,8 +2,8 @@
 //
 // `go test ./...` and `make test` run the short form of every test with many cases or seeds (a sweep), and skip tests
 // that are long or need a program that only `make deps-all` installs. With WEFT_TEST_ALL=1, which `make test-all` sets,
-// they run in full. The slowest cases need WEFT_NIGHTLY=1, which `make nightly` sets. The package is never imported
-// outside tests.
+// they run in full. The slowest cases need WEFT_NIGHTLY=1, which `make nightly` sets, and a share for its tests of e2e/.
+// The package is never imported outside tests.
 package tiertest
 
 import (
@@ -55,8 +55,8 @@ func Size[T any](tb testing.TB, all, short T) T {
 	return short
 }
 
-// OnlyNightly skips a test except in `make nightly` and `make soak`. If WEFT_LEFT_OUT names a file, the skipped test and
-// the reason are appended to it. `make test` and `make test-all` print that list at their end.
+// OnlyNightly skips a test except with the nightly cases and in `make soak`. If WEFT_LEFT_OUT names a file, the skipped
+// test and the reason are appended to it. hack/lanes.sh prints that list at its end.
 func OnlyNightly(tb testing.TB, why string) {
 	tb.Helper()
 	if isNightly() {
