@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"flag"
+	"fmt"
 	"regexp"
 	"slices"
 	"testing"
@@ -43,11 +44,23 @@ func TestWhatIsClosedStaysClosed(t *testing.T) {
 	if *promisesCommit != "" {
 		bundle = releasetest.Bundle(t, *promisesCommit)
 	}
-	// The kernel's time to remove a policy that tells lan from internet grows with the number of such policies.
-	const networksPerHost = 8
-	for some := range slices.Chunk(cases, networksPerHost) {
-		t.Run("from "+some[0].Title(), func(t *testing.T) { checkPromises(t, promises.Build(t, some, bundle)) })
+	for i, some := range dealToHosts(cases) {
+		t.Run(fmt.Sprint("host", i+1), func(t *testing.T) {
+			t.Parallel()
+			checkPromises(t, promises.Build(t, some, bundle))
+		})
 	}
+}
+
+// dealToHosts gives each host a case in turn, so that similar cases get different hosts. The kernel's time to remove a
+// policy that tells lan from internet grows with the number of such policies on the host.
+func dealToHosts(cases []promises.Case) [][]promises.Case {
+	const networksPerHost = 7
+	hosts := make([][]promises.Case, (len(cases)+networksPerHost-1)/networksPerHost)
+	for i, c := range cases {
+		hosts[i%len(hosts)] = append(hosts[i%len(hosts)], c)
+	}
+	return hosts
 }
 
 func checkPromises(t *testing.T, site *promises.Site) {

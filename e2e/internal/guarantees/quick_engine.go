@@ -12,6 +12,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
@@ -114,10 +115,20 @@ func (q *quickEngine) tearDown(c *quickContainer) {
 // die deletes the namespace without a call to the plugin.
 func (c *quickContainer) die() {
 	if c.sandbox != nil {
+		c.sandbox.Do(deleteLinks)
 		c.sandbox.Close()
 	}
 	c.sandbox = nil
 	c.gateway = nil
+}
+
+// deleteLinks does at once what the kernel does some time after the end of a namespace. The kernel has one queue for all
+// namespaces of the machine, so other tests could keep a MAC address in use for longer than weft waits for it.
+func deleteLinks() {
+	links, _ := netlink.LinkList() // The kernel deletes what is left.
+	for _, link := range links {
+		_ = netlink.LinkDel(link) // lo cannot be deleted.
+	}
 }
 
 func (q *quickEngine) remove(name string) {
