@@ -1,10 +1,8 @@
 package driver
 
-import "github.com/weftnet/weft/internal/supervise"
-
 // advertise advertises this host's endpoints of a network.
 func (d *Driver) advertise(n *network) {
-	supervise.Wake(d.recordings.due)
+	d.recorder.Wake()
 	if !n.traits.Spans {
 		d.advertiseRouted(n)
 		return
@@ -23,7 +21,7 @@ func (d *Driver) advertise(n *network) {
 
 // advertiseEndpoint advertises a change of one endpoint.
 func (d *Driver) advertiseEndpoint(n *network, e *endpoint) {
-	supervise.Wake(d.recordings.due)
+	d.recorder.Wake()
 	if !n.traits.Spans {
 		d.advertiseRouted(n)
 		return

@@ -10,7 +10,6 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/supervise"
 )
 
 // networkByVNI returns the ID of the network with the VNI, or "".
@@ -28,7 +27,7 @@ func (d *Driver) networkByVNI(vni uint32) (id string) {
 // Follow makes the kernel match the current advertisements of other hosts for a network. It must
 // not run concurrently with itself. The next call, or the next reconciliation, retries what failed.
 func (d *Driver) Follow(ctx context.Context, vni uint32) error {
-	supervise.Wake(d.recordings.due)
+	d.recorder.Wake()
 	if err := d.followRouted(ctx, vni); err != nil {
 		return err
 	}
@@ -53,7 +52,7 @@ var errBehind = errors.New("an earlier change has not been applied")
 // current entries, and gone has the keys of the entries to remove. The argument parties has their policy parties by
 // address, with a zero Party for each removed endpoint. All other entries stay.
 func (d *Driver) FollowSome(ctx context.Context, vni uint32, now, gone datapath.State, parties map[netip.Addr]policy.Party) error {
-	supervise.Wake(d.recordings.due)
+	d.recorder.Wake()
 	id := d.networkByVNI(vni)
 	if err := d.applyPolicy(ctx, id, parties, false); err != nil {
 		return err

@@ -62,11 +62,9 @@ type fakeCluster struct {
 	hasUnclaimed map[uint32]bool
 	nodes        []string
 	others       map[netip.Addr]policy.Party
-	policies     []uint64      // policies has the PolicySet timestamp of each advertisement.
-	policy       policy.Policy // policy is given to new networks, as if another host had set it.
-	// optionsThere is the policy in the options of the host "there".
-	optionsThere policy.Policy
-	opened       bool // opened is set if another host has set policy=open.
+	policies     []uint64            // policies has the PolicySet timestamp of each advertisement.
+	policy       policy.Policy       // policy is given to new networks, as if another host had set it.
+	setThere     record.PolicyChange // setThere is what `weft policy set` has done on another host.
 }
 
 func (c *fakeCluster) Admit(_ context.Context, n *record.Network) error {
@@ -77,20 +75,10 @@ func (c *fakeCluster) Admit(_ context.Context, n *record.Network) error {
 	if !c.policy.Zero() {
 		n.Options.Policy = c.policy
 	}
-	if n.Options.Policy.Zero() && !c.optionsThere.Zero() {
-		return errors.New("host there has it with a policy")
-	}
-	if c.opened {
-		n.Options.Policy, n.PolicySet = policy.Policy{}, c.Timestamp()
+	if c.setThere.Set > n.PolicySet {
+		n.ChangePolicy(c.setThere)
 	}
 	return c.refuse
-}
-
-func (c *fakeCluster) HostOpenedBy(_ context.Context, _ uint32, p policy.Policy) string {
-	if p.Within(c.optionsThere) {
-		return ""
-	}
-	return "there"
 }
 
 func (c *fakeCluster) RemotePolicy(context.Context, uint32) (policy.Policy, uint64, error) {

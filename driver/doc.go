@@ -56,8 +56,8 @@
 //     and Driver.lastGroups have the same rank; no call holds two of these four.
 //  5. Driver.mu: guards the tables and the contents of the records. It is held for memory access
 //     only, never during a kernel or store operation.
-//  6. The locks inside Driver.known and Driver.recordings. A read of the recorded connections has a further one, which
-//     comes right after Driver.change.
+//  6. The locks inside Driver.known, and those that guard the memory of Driver.recorder and Driver.stored. Both have a
+//     further lock, for a read of the firewall or a write of a policy, which comes before Driver.mu.
 //
 // A function whose caller must hold a lock ends in Locked, and its comment ends with which: d is the Driver, n the
 // network and e the endpoint that it works on. It may take the locks that come later in the order. "n.mu" means at
@@ -80,5 +80,5 @@
 //
 // [New], [Driver.SetIPAM], [Driver.Recover], [Driver.Run], [Driver.Announce], [Driver.Sweep], [Driver.WatchNames],
 // [Driver.WatchHealth], [Driver.FollowForwardChains], [Driver.Register], [Driver.Reconcile], [Driver.Status], [Driver.NetworksWith],
-// [Driver.CheckFree], [Driver.FollowOwnership], [Driver.RecordConnections].
+// [Driver.CheckFree], [Driver.FollowOwnership], [Driver.Recorder], [Driver.StoredPolicies].
 package driver

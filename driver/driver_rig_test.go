@@ -25,8 +25,8 @@ import (
 	"github.com/weftnet/weft/driver/internal/egressswitch"
 	"github.com/weftnet/weft/driver/internal/lastgroups"
 	"github.com/weftnet/weft/driver/internal/portmove"
-	"github.com/weftnet/weft/driver/internal/savedpolicy"
 	"github.com/weftnet/weft/driver/internal/savedports"
+	"github.com/weftnet/weft/driver/internal/storedpolicy"
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -384,7 +384,7 @@ func (r *rig) synced() {
 			r.t.Fatal(err)
 		}
 		for _, rec := range list {
-			if !strings.HasPrefix(rec.Key, lastgroups.Prefix) && !strings.HasPrefix(rec.Key, savedpolicy.Prefix) {
+			if !strings.HasPrefix(rec.Key, lastgroups.Prefix) && !strings.HasPrefix(rec.Key, storedpolicy.Prefix) {
 				got[rec.Key] = string(rec.Value)
 			}
 		}
@@ -404,7 +404,7 @@ func (r *rig) empty() {
 	}
 	list := slices.DeleteFunc(r.records(), func(key string) bool {
 		return strings.HasPrefix(key, record.RemovedNetworkPortsPrefix) || strings.HasPrefix(key, savedports.GrantsPrefix) ||
-			strings.HasPrefix(key, lastgroups.Prefix) || strings.HasPrefix(key, savedpolicy.Prefix)
+			strings.HasPrefix(key, lastgroups.Prefix) || strings.HasPrefix(key, storedpolicy.Prefix)
 	})
 	if len(list) > 0 {
 		r.t.Errorf("left in the stores: %s", strings.Join(list, ", "))

@@ -13,6 +13,7 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
@@ -320,7 +321,7 @@ func TestDocumentedCommandsOpenFirewalld(t *testing.T) {
 	for lan, reached := range map[string]bool{"10.9.0.0/24,fd00:9::/64": true, "10.8.0.0/24,fd00:8::/64": false} {
 		p, err := policy.Parse("policy=closed\nallow *,host," + lan + " -> *")
 		w.ok("Parse", err)
-		w.ok("setPolicy", w.d.setPolicyLocked(t.Context(), w.d.networks[net1], p, 0))
+		w.ok("setPolicy", w.d.setPolicyLocked(t.Context(), w.d.networks[net1], record.PolicyChange{Policy: p}, NetworkDescription{}))
 		w.wantReached("a policy for "+lan, reached, w.published...)
 	}
 

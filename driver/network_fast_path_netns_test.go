@@ -123,7 +123,7 @@ func TestFastPathRefusesLaterPolicyAndEndpointRates(t *testing.T) {
 		}
 		h.idle(what)
 	}
-	wantRefused("a policy", h.d.setPolicyLocked(t.Context(), h.d.networks[net1], policy.Policy{Closed: true}, 1))
+	wantRefused("a policy", h.d.setPolicyLocked(t.Context(), h.d.networks[net1], record.PolicyChange{Policy: policy.Policy{Closed: true}, Set: 1}, NetworkDescription{}))
 	for name, value := range map[string]string{"rate_in": "1mbit", "rate_out": "1mbit", "dscp": "ef", "priority": "5"} {
 		_, err := h.d.handleCreateEndpoint(t.Context(), plugin.CreateEndpointRequest{NetworkID: net1, EndpointID: ep1,
 			Options: map[string]any{name: value}, Interface: &wire.EndpointInterface{Address: "10.1.0.2/24"}})

@@ -438,7 +438,8 @@ func TestOVSRefusesUnsupportedOptions(t *testing.T) {
 	_, err := h.d.handleProgram(t.Context(), plugin.ProgramExternalRequest{NetworkID: net1, EndpointID: g.id, Options: realPorts})
 	refusedWith(t, err, "use the container's own address, or remove -p")
 	refusedWith(t, h.d.SetAntispoof(t.Context(), net1, true), "antispoof: frames")
-	refusedWith(t, h.d.setPolicyLocked(t.Context(), h.d.lookup(net1), policy.Policy{Closed: true}, 1), "do not pass the host's firewall")
+	refusedWith(t, h.d.setPolicyLocked(t.Context(), h.d.lookup(net1), record.PolicyChange{Policy: policy.Policy{Closed: true}, Set: 1}, NetworkDescription{}),
+		"do not pass the host's firewall")
 	h.ok("antispoof off", h.d.SetAntispoof(t.Context(), net1, false))
 	h.shows("list-ports br0", g.port)
 }

@@ -34,11 +34,11 @@ func TestTenantPolicyOnExistingBridgeStaysOutOfHostSubnets(t *testing.T) {
 	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"bridge":"br0","policy":"closed"}`), "overlaps with eth0")
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"bridge":"br0"}`))
 	closed := policy.Policy{Closed: true}
-	if err := r.d.SetPolicy(t.Context(), net1, closed); err == nil || !strings.Contains(err.Error(), "overlaps with eth0") {
+	if err := r.d.SetPolicy(t.Context(), net1, closed, NetworkDescription{}); err == nil || !strings.Contains(err.Error(), "overlaps with eth0") {
 		t.Errorf("SetPolicy: %v, want a refusal", err)
 	}
 	r.host.addressed = map[string][]netip.Prefix{"br0": prefixes("10.1.0.10/24")}
-	if err := r.d.SetPolicy(t.Context(), net1, closed); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, closed, NetworkDescription{}); err != nil {
 		t.Errorf("with the host on the bridge itself: %v", err)
 	}
 }

@@ -62,7 +62,7 @@ func (r *rig) wantEgress(id string, want record.Egress) {
 // followClosedPolicy gives the overlay a closed policy, as if another host had set it.
 func (r *rig) followClosedPolicy() {
 	r.t.Helper()
-	if _, err := r.d.FollowPolicy(r.t.Context(), 4242, policy.Policy{Closed: true}, r.cluster.Timestamp()); err != nil {
+	if _, err := r.d.FollowPolicy(r.t.Context(), 4242, record.PolicyChange{Policy: policy.Policy{Closed: true}, Set: r.cluster.Timestamp()}); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -153,7 +153,7 @@ func TestPolicySetAddsNoLimitThatEngineEgressBypasses(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := r.d.SetPolicy(t.Context(), net1, p); !strings.Contains(fmt.Sprint(err), c.want) {
+		if err := r.d.SetPolicy(t.Context(), net1, p, NetworkDescription{}); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%q: got %v", c.text, err)
 		}
 	}
@@ -267,39 +267,15 @@ func TestRestoredOverlayKeepsTheEgressOfItsRunningContainers(t *testing.T) {
 	}
 }
 
-// newRemovedOverlayRig returns a rig whose only overlay has had no policy in its options and a closed one from another
-// host, and is removed.
-func newRemovedOverlayRig(t *testing.T, vniOption string) *rig {
-	t.Helper()
-	r := newOverlayEgressRig(t, func(c *testConfig) {
-		c.RequestedBy = func(string, netip.Prefix, netip.Addr) string { return "web" }
-	})
-	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"overlay"`+vniOption+`}`))
-	r.followClosedPolicy()
-	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
-	r.wantEgress(net1, record.EgressDriver)
-	r.deleteNetwork(net1)
-	r.drain()
-	return r
-}
-
-func TestOverlayThatWillGetASavedPolicyReservesAGateway(t *testing.T) {
-	r := newRemovedOverlayRig(t, `,"vni":"4242"`)
-	for vni, want := range map[string]bool{"4242": true, "4243": false} {
-		check := r.must("GwAllocCheck", `{"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"`+vni+`"}}}`)
-		if reserves := !strings.Contains(check, `"SkipIPv4":true`); reserves != want {
-			t.Errorf("VNI %s: GwAllocCheck answers %s", vni, check)
-		}
+func TestOverlayWithNamedPolicyReservesAGateway(t *testing.T) {
+	r := newOverlayEgressRig(t, defaultConfig)
+	if err := r.d.StoredPolicies().Put(t.Context(), "shop", policy.Policy{Closed: true}, false); err != nil {
+		t.Fatal(err)
 	}
-}
-
-func TestContainerThatRestoresASavedPolicyGetsDriverEgress(t *testing.T) {
-	r := newRemovedOverlayRig(t, "")
-	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", `{"mode":"overlay"}`))
-	r.wantEgress(net2, record.EgressEngine)
-	r.must("CreateEndpoint", createEndpoint(net2, ep2, "10.2.0.2/24", ""))
-	r.wantEgress(net2, record.EgressDriver)
-	if answer := r.must("Join", joinAlone(net2, ep2)); !strings.Contains(answer, `"Gateway":"10.2.0.1"`) {
-		t.Errorf("Join answers %s", answer)
+	for option, want := range map[string]bool{`,"policy_name":"shop"`: true, "": false} {
+		check := r.must("GwAllocCheck", `{"Options":{"com.docker.network.generic":{"mode":"overlay","vni":"4242"`+option+`}}}`)
+		if reserves := !strings.Contains(check, `"SkipIPv4":true`); reserves != want {
+			t.Errorf("%q: GwAllocCheck answers %s", option, check)
+		}
 	}
 }

@@ -66,7 +66,7 @@ func (d *Driver) Admits(client netip.Addr, proto datapath.Proto, to netip.AddrPo
 			continue
 		}
 		if n.rec.Records() {
-			d.recordings.proxied.note(datapath.AttemptOpen, client, proto, to)
+			d.recorder.NoteProxied(datapath.AttemptOpen, client, proto, to)
 		}
 		from := policy.Party{Addr: client}
 		if c := n.holders[client.String()]; c != nil && c.holdsLocked() {

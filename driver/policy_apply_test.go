@@ -32,7 +32,7 @@ const severalGroups = "deny web -> db\ndeny ops -> web\n"
 func TestPolicyRulesForNewGroupsAreRetried(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, severalGroups)); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, severalGroups), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
@@ -56,7 +56,7 @@ func TestPolicyRulesForNewGroupsAreRetried(t *testing.T) {
 func TestGroupRulesAreRemovedWithLastContainer(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, severalGroups)); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, severalGroups), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
@@ -83,14 +83,14 @@ func TestOnlyOneNetworkOnSharedBridgeHasPolicy(t *testing.T) {
 	r.refused("CreateNetwork", createNetwork(net2, "10.1.0.0/24", `{"bridge":"br0","policy":"closed"}`), "br0", "policy")
 	r.idle()
 	r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", `{"bridge":"br0"}`))
-	if err := r.d.SetPolicy(t.Context(), net2, aPolicy(t, "policy=closed")); err == nil || !strings.Contains(err.Error(), "br0") {
+	if err := r.d.SetPolicy(t.Context(), net2, aPolicy(t, "policy=closed"), NetworkDescription{}); err == nil || !strings.Contains(err.Error(), "br0") {
 		t.Errorf("set a second policy: %v", err)
 	}
 	r.idle()
 	r.faults.refuse("remove")
 	r.refused("DeleteNetwork", `{"NetworkID":"`+net1+`"}`)
 	r.faults.refuse("")
-	if err := r.d.SetPolicy(t.Context(), net2, aPolicy(t, "policy=closed")); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net2, aPolicy(t, "policy=closed"), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	r.reconcile() // This reconciliation completes the failed deletion of net1.
@@ -98,7 +98,7 @@ func TestOnlyOneNetworkOnSharedBridgeHasPolicy(t *testing.T) {
 		t.Errorf("the policy of the second network is gone:\n%s", r.kernel.text())
 	}
 	r.idle()
-	if err := r.d.SetPolicy(t.Context(), net2, policy.Policy{}); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net2, policy.Policy{}, NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -159,7 +159,7 @@ func TestPolicyTracksGroupsOfRemoteContainers(t *testing.T) {
 		t.Fatal(err)
 	}
 	known("without a policy")
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed\nallow web -> db\nallow ops -> db\n")); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed\nallow web -> db\nallow ops -> db\n"), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	known("with one", 20, 21, 22)
@@ -176,7 +176,7 @@ func TestPolicyTracksGroupsOfRemoteContainers(t *testing.T) {
 	}
 	r.restart()
 	known("after a restart", 21, 22, 23, 24)
-	if err := r.d.SetPolicy(t.Context(), net1, policy.Policy{}); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, policy.Policy{}, NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	known("without one again")

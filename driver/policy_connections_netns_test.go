@@ -18,7 +18,7 @@ import (
 // recorded returns the list of the host's network.
 func (p policed) recorded(t *testing.T) connections.Network {
 	t.Helper()
-	list, err := p.d.Connections(t.Context())
+	list, err := p.d.recorder.Connections(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,7 +29,7 @@ func (p policed) recorded(t *testing.T) connections.Network {
 func (p policed) keepReading(t *testing.T) {
 	t.Helper()
 	var reader sync.WaitGroup
-	reader.Go(func() { _ = p.d.RecordConnections(t.Context()) })
+	reader.Go(func() { _ = p.d.recorder.Run(t.Context()) })
 	t.Cleanup(reader.Wait)
 }
 
@@ -137,7 +137,7 @@ func TestOpenConnectionAppearsOnceItCarriesAPacket(t *testing.T) {
 			want = append(want, web.v4+" "+server.v4+" tcp "+port+" true")
 		}
 	}
-	p.ok("Record", p.d.Record(t.Context(), net1, connections.MaxDuration))
+	p.ok("Record", p.d.recorder.Record(t.Context(), net1, connections.MaxDuration))
 	if n := p.recorded(t); len(n.Connections) > 0 || !n.FastPathOff {
 		t.Errorf("before any packet: %+v", n)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/weftnet/weft/driver/policy/connections"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
@@ -20,7 +21,7 @@ import (
 // listOf returns the recorded connections of a network.
 func (h *machine) listOf(id string) []connections.Connection {
 	h.t.Helper()
-	list, err := h.d.Connections(h.t.Context())
+	list, err := h.d.recorder.Connections(h.t.Context())
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -117,7 +118,7 @@ func TestNetworksOnOneBridgeBothListTheirConnection(t *testing.T) {
 	h, _ := newExistingBridgeHost(t)
 	web := h.runOnExistingBridge(t, net1, map[string]any{"policy": "closed", "allow": "lan -> web tcp 80"}, "web", 2)
 	guest := h.runOnExistingBridge(t, net2, map[string]any{}, "guest", 3)
-	h.ok("Record", h.d.Record(t.Context(), net2, connections.MaxDuration))
+	h.ok("Record", h.d.recorder.Record(t.Context(), net2, connections.MaxDuration))
 	guest.wantReach(t, web, "tcp", "80", true)
 	guest.wantReach(t, web, "tcp", "81", false)
 	h.wantListed(net1, "lan -> web tcp 80 true", "lan -> web tcp 81 false")
@@ -149,7 +150,7 @@ func TestEachNetworkGivesItsOwnVerdictOnAPublishedPort(t *testing.T) {
 	withAndWithoutBridgeNetfilter(t, map[string]any{"policy": "closed", "allow": "10.3.0.3,fd00:3::3 -> app"}, func(h bridgesHost) {
 		web, guest := h.run(3, otherBridge, "web"), h.run(4, otherBridge, "guest")
 		h.publish()
-		h.ok("Record", h.d.Record(h.t.Context(), net3, connections.MaxDuration))
+		h.ok("Record", h.d.recorder.Record(h.t.Context(), net3, connections.MaxDuration))
 		h.wantSource("an allowed client", web, bridgeAddrs(otherBridge, 3))
 		h.wantSource("a refused client", guest, noSource)
 		h.wantListed(net3, "web -> lan tcp 80 true", "web -> lan udp 80 true", "guest -> lan tcp 80 true", "guest -> lan udp 80 true")
@@ -181,7 +182,7 @@ func TestConnectionToPortThatNeighborPublishesElsewhereHasBothVerdicts(t *testin
 func TestRoutedNetworkRecordsClientsOfOtherHosts(t *testing.T) {
 	t.Parallel()
 	h := newRoutedHost(t)
-	h.ok("a policy", h.d.setPolicyLocked(t.Context(), h.d.networks[net1], aPolicy(t, "policy=closed\nallow 10.1.0.100,fd00:1::100 -> * udp 80\n"), 1))
+	h.ok("a policy", h.d.setPolicyLocked(t.Context(), h.d.networks[net1], record.PolicyChange{Policy: aPolicy(t, "policy=closed\nallow 10.1.0.100,fd00:1::100 -> * udp 80\n"), Set: 1}, NetworkDescription{}))
 	want := map[string]bool{"10.1.0.100": true, "fd00:1::100": true, "10.1.0.101": false, "fd00:1::101": false}
 	for client, allowed := range want {
 		if got := h.arrives(h.uplink, client, allowed); got != allowed {
@@ -224,7 +225,7 @@ func TestNetworkWithEgressAllowListsOnlyWhatBypassesTheProxy(t *testing.T) {
 func TestRecordingGoesOnAfterTheFirewallWasFlushed(t *testing.T) {
 	t.Parallel()
 	p := newPoliced(t, map[string]any{"fastpath": "true"}, map[string]string{"api": "api", "web": "web"})
-	p.ok("Record", p.d.Record(t.Context(), net1, connections.MaxDuration))
+	p.ok("Record", p.d.recorder.Record(t.Context(), net1, connections.MaxDuration))
 	p.all["web"].wantReach(t, p.all["api"], "tcp", "80", true)
 	p.wantListed(net1, "web -> api tcp 80 true")
 

@@ -15,7 +15,7 @@ import (
 // connectionsOfNet1 returns the list of the network net1.
 func (r *rig) connectionsOfNet1() connections.Network {
 	r.t.Helper()
-	list, err := r.d.Connections(r.t.Context())
+	list, err := r.d.recorder.Connections(r.t.Context())
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func TestRecordingOnRequestEndsByItselfAndReturnsFastPath(t *testing.T) {
 	if n := r.connectionsOfNet1(); n.Recording || !n.Since.IsZero() {
 		t.Errorf("without a policy or a request: %+v", n)
 	}
-	if err := r.d.Record(t.Context(), net1, time.Hour); err != nil {
+	if err := r.d.recorder.Record(t.Context(), net1, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	r.recordSYNs(1)
@@ -61,7 +61,7 @@ func TestRecordingOnRequestEndsByItselfAndReturnsFastPath(t *testing.T) {
 	r.idle()
 
 	now = now.Add(time.Hour)
-	if err := r.d.endExpiredRecordings(t.Context()); err != nil {
+	if err := r.d.recorder.EndExpired(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if n := r.connectionsOfNet1(); n.Recording || n.FastPathOff || len(n.Connections) != 1 {
@@ -76,7 +76,7 @@ func TestRecordingOnRequestEndsByItselfAndReturnsFastPath(t *testing.T) {
 func TestRecordingOnRequestEndsWithThePlugin(t *testing.T) {
 	r := newRigWithTwoContainers(t, `{"fastpath":"true"}`)
 	before := r.kernel.text()
-	if err := r.d.Record(t.Context(), net1, time.Hour); err != nil {
+	if err := r.d.recorder.Record(t.Context(), net1, time.Hour); err != nil {
 		t.Fatal(err)
 	}
 	r.restart()
@@ -89,7 +89,7 @@ func TestRecordingOnRequestEndsWithThePlugin(t *testing.T) {
 func TestRecordingIsRefusedWhereTheFirewallSeesNothing(t *testing.T) {
 	r := newRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"macvlan","parent":"eth0"}`))
-	if err := r.d.Record(t.Context(), net1, time.Hour); err == nil || !strings.Contains(err.Error(), "-o bridge=br0") {
+	if err := r.d.recorder.Record(t.Context(), net1, time.Hour); err == nil || !strings.Contains(err.Error(), "-o bridge=br0") {
 		t.Errorf("got %v", err)
 	}
 }
@@ -97,7 +97,7 @@ func TestRecordingIsRefusedWhereTheFirewallSeesNothing(t *testing.T) {
 func TestConnectionKeepsTheVerdictOfThePolicyThatItMet(t *testing.T) {
 	r := newRigWithTwoContainers(t, `{"policy":"closed"}`)
 	r.recordSYNs(3)
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed\nallow * -> * tcp 80\n")); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed\nallow * -> * tcp 80\n"), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	r.recordSYNs(4)
@@ -105,8 +105,8 @@ func TestConnectionKeepsTheVerdictOfThePolicyThatItMet(t *testing.T) {
 	for _, c := range r.connectionsOfNet1().Connections {
 		counts[c.Allowed] += c.Count
 	}
-	if counts[false] != 3 || counts[true] != 1 || r.d.RefusedConnections()[net1] != 3 {
-		t.Errorf("attempts by verdict: %v; refused: %v", counts, r.d.RefusedConnections())
+	if counts[false] != 3 || counts[true] != 1 || r.d.recorder.Refused()[net1] != 3 {
+		t.Errorf("attempts by verdict: %v; refused: %v", counts, r.d.recorder.Refused())
 	}
 }
 

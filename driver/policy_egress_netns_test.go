@@ -522,10 +522,10 @@ func TestEgressGatewayNetworkRefusesPolicy(t *testing.T) {
 	h := newEgressGatewayHost(t)
 	h.startVPN()
 	h.d.cluster = clockOnly{}
-	if err := h.d.SetPolicy(t.Context(), net1, policy.Policy{Closed: true}); err == nil || !strings.Contains(err.Error(), "conflicts with a policy") {
+	if err := h.d.SetPolicy(t.Context(), net1, policy.Policy{Closed: true}, NetworkDescription{}); err == nil || !strings.Contains(err.Error(), "conflicts with a policy") {
 		t.Errorf("a closed policy: %v", err)
 	}
-	h.ok("an empty policy", h.d.SetPolicy(t.Context(), net1, policy.Policy{}))
+	h.ok("an empty policy", h.d.SetPolicy(t.Context(), net1, policy.Policy{}, NetworkDescription{}))
 	h.await("answers", &h.replies, 2)
 	h.wantNoLeak("after the policies")
 	h.idle("the policies")

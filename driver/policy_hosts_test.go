@@ -31,38 +31,56 @@ func removedOverlay(t *testing.T, options string) *projectRig {
 	return r
 }
 
-func TestSavedPolicyReturnsBesideHostWithMoreOpenOptions(t *testing.T) {
-	for _, options := range []string{bothPortsOptions, `"egress":"driver"`} {
-		r := removedOverlay(t, options)
-		r.cluster.optionsThere = aPolicy(t, "policy=closed\nallow lan -> * tcp 80-90")
+func TestWaitingPolicyOfOverlayStopsOnlyItsVNI(t *testing.T) {
+	r := removedOverlay(t, bothPortsOptions)
+	r.up("shop_other", 2, "")
+	r.run("shop-web-1", "shop_other")
+	r.up("shop", 1, withVNI(bothPortsOptions))
+	r.wantStop("stranger", "shop")
+}
+
+func TestNamedOverlayGetsDriverEgressOnlyWithPolicy(t *testing.T) {
+	for text, want := range map[string]record.Egress{allOpen: record.EgressEngine, onlyPort80: record.EgressDriver} {
+		r := newOverlayEgressRig(t)
+		if err := r.d.stored.Put(t.Context(), "shop", aPolicy(t, text), false); err != nil {
+			t.Fatal(err)
+		}
+		r.must("CreateNetwork", overlayWith(net1, `"policy_name":"shop"`))
+		r.wantEgress(net1, want)
+	}
+}
+
+func TestOverlayWithOtherRulesThanThoseSetIsRefused(t *testing.T) {
+	r := newOverlayEgressRig(t)
+	r.cluster.setThere = record.PolicyChange{Policy: aPolicy(t, onlyPort80), Set: 7, Name: "shop"}
+	r.refused("CreateNetwork", overlayWith(net1, bothPortsOptions), "`policy_name: shop`", "`weft policy forget shop` on one of those hosts")
+}
+
+func TestPolicyOfOtherHostsIsStoredAndEndsWait(t *testing.T) {
+	for _, options := range []string{`"egress":"driver"`, `"policy_name":"blog"`} {
+		r := removedOverlay(t, bothPortsOptions)
+		r.cluster.setThere = record.PolicyChange{Policy: aPolicy(t, onlyPort81), Set: r.cluster.Timestamp(), Name: "blog"}
 		r.up("shop", 1, withVNI(options))
 		r.run("web", "shop")
-		r.wantPolicy("shop", onlyPort80)
+		r.wantWaiting()
+		r.cluster.setThere = record.PolicyChange{}
+		r.down("shop")
+		r.up("shop", 1, withVNI(`"policy_name":"blog"`))
+		r.wantPolicy("shop", onlyPort81)
 	}
 }
 
-// All hosts would follow a restored policy, also one whose file has since closed what that policy allows.
-func TestSavedPolicyDoesNotOpenHostWithStricterOptions(t *testing.T) {
-	r := removedOverlay(t, bothPortsOptions)
-	r.cluster.optionsThere = aPolicy(t, onlyPort81)
-	r.up("shop", 1, withVNI(bothPortsOptions))
-	r.wantRefusal("web", "shop", "it would apply on host there too", "weft policy forget shop")
-	if n, _ := r.d.networkRecord(r.ids["shop"]); n.PolicySet != 0 {
-		t.Errorf("the network has the policy\n%s", n.Options.Policy)
-	}
-
-	r = removedOverlay(t, `"egress":"driver"`)
-	r.cluster.optionsThere = aPolicy(t, onlyPort81)
-	r.refused("CreateNetwork", overlayWith(net1, `"egress":"driver"`), "has it with a policy")
-}
-
-func TestOverlayThatAdoptsOpenPolicyCanGetThatOfItsOptions(t *testing.T) {
+func TestNameFromAnotherHostReplacesNoOtherPolicy(t *testing.T) {
 	r := newOverlayEgressRig(t)
-	r.cluster.opened = true
-	r.must("CreateNetwork", overlayWith(net1, `"policy":"closed"`))
-	r.wantEgress(net1, record.EgressDriver)
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed")); err != nil {
-		t.Error(err)
+	if err := r.d.stored.Put(t.Context(), "shop", aPolicy(t, onlyPort80), false); err != nil {
+		t.Fatal(err)
+	}
+	r.must("CreateNetwork", overlayWith(net1, `"egress":"driver"`))
+	if _, err := r.d.FollowPolicy(t.Context(), 4242, record.PolicyChange{Set: r.cluster.Timestamp(), Name: "shop"}); err != nil {
+		t.Fatal(err)
+	}
+	if list := r.d.stored.List(); len(list) != 2 || list[0].Policy != aPolicy(t, onlyPort80).String() || list[1].Name != "vni-4242" {
+		t.Errorf("stored policies: %+v", list)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 )
@@ -81,7 +82,7 @@ func benchmarkDenyList(b *testing.B, otherPolicy, list string, ipv6 bool) {
 		p, err := policy.Parse("policy=open\n" + rules)
 		h.ok("parse the policy", err)
 		before := costNow()
-		h.ok("set the policy", h.d.setPolicyLocked(b.Context(), h.d.networks[network], p, 1))
+		h.ok("set the policy", h.d.setPolicyLocked(b.Context(), h.d.networks[network], record.PolicyChange{Policy: p, Set: 1}, NetworkDescription{}))
 		return costNow().minus(before)
 	}
 	set(net2, otherPolicy)

@@ -17,6 +17,7 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
 	realkernel "github.com/weftnet/weft/internal/kernel"
 	"github.com/weftnet/weft/internal/plugin"
@@ -293,7 +294,7 @@ func (p policed) set(t *testing.T, text string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p.ok("a new policy", p.d.setPolicyLocked(t.Context(), p.d.networks[net1], now, 1))
+	p.ok("a new policy", p.d.setPolicyLocked(t.Context(), p.d.networks[net1], record.PolicyChange{Policy: now, Set: 1}, NetworkDescription{}))
 }
 
 // TestPolicyChangeEndsForbiddenConnections checks that an open connection ends when the rule that allowed it is

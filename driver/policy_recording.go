@@ -2,63 +2,97 @@ package driver
 
 import (
 	"context"
-	"fmt"
-	"time"
+	"maps"
+	"net/netip"
+	"slices"
 
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/policy/connections"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/recorder"
+	"github.com/weftnet/weft/internal/datapath"
 )
 
-// Record makes a network record its connections for a time from now on, or stop if that is 0. A network with a policy
-// records anyway. The request ends with the plugin's process, like the list.
-func (d *Driver) Record(ctx context.Context, id string, duration time.Duration) error {
-	if err := connections.CheckDuration(duration); err != nil {
-		return fmt.Errorf("a recording of %s: %w", duration, err)
+// This file tells package recorder about the driver's networks and the host.
+
+// Recorder returns the lists of who has connected to whom.
+func (d *Driver) Recorder() *recorder.Recorder { return d.recorder }
+
+// CountProxied counts a new connection that the proxy has got for a container, if the container's network records.
+func (d *Driver) CountProxied(client netip.Addr, proto datapath.Proto, to netip.AddrPort) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.networks {
+		if n.rec.Records() && n.holders[to.Addr().String()] != nil {
+			d.recorder.NoteProxied(datapath.AttemptStarted, client, proto, to)
+			return
+		}
 	}
+}
+
+// recordedNetworks implements [recorder.Networks].
+type recordedNetworks struct{ d *Driver }
+
+func (r recordedNetworks) List() []recorder.Network {
+	list := r.snapshot()
+	for i, n := range list {
+		list[i].SharesGroups = r.d.sharesGroups(n.Network)
+		if unwatched := n.Network; n.Watched {
+			unwatched.Watched = false
+			list[i].FastPathOff = len(r.d.stateOf(unwatched).FastPaths) > 0
+		}
+	}
+	return list
+}
+
+func (r recordedNetworks) snapshot() (list []recorder.Network) {
+	d := r.d
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	anyRecords := slices.ContainsFunc(slices.Collect(maps.Values(d.networks)), func(n *network) bool { return n.rec.Records() })
+	for _, n := range d.networks {
+		if n.deleting {
+			continue
+		}
+		x := recorder.Network{Network: n.rec, OnLink: n.table.Load().OnLink()}
+		if len(n.state.Bridges) > 0 {
+			x.Bridge = n.state.Bridges[0].Name
+		}
+		for _, e := range n.endpoints {
+			if anyRecords && e.holdsLocked() {
+				x.Local = append(x.Local, connections.Local{Endpoint: e.rec, Name: e.nameLocked(), OtherAddrs: e.siblingAddrs})
+			}
+		}
+		list = append(list, x)
+	}
+	return list
+}
+
+func (r recordedNetworks) RemoteMembers(n record.Network) []matrix.Member {
+	if n.VNI != 0 {
+		return r.d.cluster.Members(n.VNI)
+	}
+	return r.d.routed.RoutedMembers(n.ID)
+}
+
+// Watch also turns the network's fast path off or on.
+func (r recordedNetworks) Watch(ctx context.Context, id string, watched bool) error {
+	d := r.d
 	d.change.Lock()
 	defer d.change.Unlock()
-	n := d.networks[id] // Holding d.change keeps d.networks from changing.
-	if n == nil || n.deleting {
-		return fmt.Errorf("network %s is not on this host; see `weft status networks`", record.Short(id))
+	n, err := d.networkForCommandLocked(id)
+	if err != nil {
+		return err
 	}
 	if err := mode.CheckRecording(n.rec); err != nil {
 		return err
 	}
-	d.mu.Lock()
-	n.recordUntil = d.now().Add(duration)
-	d.mu.Unlock()
-	return d.setWatchedLocked(ctx, n, duration > 0)
-}
-
-// endExpiredRecordings stops the recordings whose time is up.
-func (d *Driver) endExpiredRecordings(ctx context.Context) (err error) {
-	for _, x := range d.recordedNetworks() {
-		if x.rec.Watched && !d.now().Before(x.until) {
-			err = join(err, d.endRecordingIfExpired(ctx, x.rec.ID))
-		}
-	}
-	return err
-}
-
-func (d *Driver) endRecordingIfExpired(ctx context.Context, id string) error {
-	d.change.Lock()
-	defer d.change.Unlock()
-	n := d.networks[id] // Holding d.change keeps d.networks from changing.
-	if n == nil || n.deleting || d.now().Before(n.recordUntil) {
-		return nil
-	}
-	return d.setWatchedLocked(ctx, n, false)
-}
-
-// setWatchedLocked begins or ends a recording on request. That also turns the network's fast path off or on.
-// The caller holds d.change.
-func (d *Driver) setWatchedLocked(ctx context.Context, n *network, watched bool) error {
 	defer d.advertise(n) // The cluster derives the fast path to other hosts from the record.
 	if n.rec.Watched == watched {
 		return nil
 	}
-	d.readConnectionsBeforeChange(ctx)
+	d.recorder.ReadBeforeChange(ctx)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	rec := n.rec
@@ -69,16 +103,36 @@ func (d *Driver) setWatchedLocked(ctx context.Context, n *network, watched bool)
 	return d.kernel.Exchange(ctx, nil, nil) // The proxy checks its open connections again, and so reports them.
 }
 
-// readConnectionsBeforeChange gives the connections so far the verdict of the policy that they met. If that fails, the
-// change goes on.
-func (d *Driver) readConnectionsBeforeChange(ctx context.Context) {
-	if err := d.readConnections(ctx); err != nil {
-		d.log.WithError(err).Debug("read the recorded connections")
-	}
+// recordedHost implements [recorder.Host].
+type recordedHost struct{ d *Driver }
+
+func (r recordedHost) Attempts(ctx context.Context) (map[datapath.Attempt]datapath.AttemptCount, error) {
+	return r.d.kernel.Attempts(ctx)
 }
 
-// hasFastPathUnlessWatched reports whether only a recording keeps a network's frames off the fast path.
-func (d *Driver) hasFastPathUnlessWatched(rec record.Network) bool {
-	rec.Watched = false
-	return len(d.stateOf(rec).FastPaths) > 0
+func (r recordedHost) OnLinkPrefixes(ctx context.Context) ([]netip.Prefix, error) {
+	return r.d.onLinkPrefixes(ctx)
+}
+
+func (r recordedHost) Addresses(ctx context.Context) (map[string][]netip.Prefix, error) {
+	d := r.d
+	foreign, err := d.cachedHostAddresses(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string][]netip.Prefix{}
+	maps.Copy(all, foreign)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, n := range d.networks {
+		for _, b := range n.state.Bridges {
+			if !b.Existing {
+				all[b.Name] = b.Addrs
+			}
+		}
+		for _, c := range n.state.Children {
+			all[c.Name] = c.Addrs
+		}
+	}
+	return all, nil
 }

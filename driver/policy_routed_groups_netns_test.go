@@ -51,7 +51,7 @@ func TestRoutedClientsHostAppliesPolicy(t *testing.T) {
 		{"* -> db udp 80", unadvertised, true},
 		{"* -> 10.1.0.0/24,fd00:1::/64", advertised, false}, // This comes last, because limited egress stays limited.
 	} {
-		h.ok("SetPolicy", h.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed\nallow "+c.allow+"\n")))
+		h.ok("SetPolicy", h.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed\nallow "+c.allow+"\n"), NetworkDescription{}))
 		cluster.others = c.others
 		h.ok("Follow", h.d.Follow(t.Context(), rec.RoutedVNI()))
 		for _, client := range clients {

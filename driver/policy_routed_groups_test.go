@@ -32,7 +32,7 @@ func TestRoutedDenyBetweenGroupsNeedsCluster(t *testing.T) {
 	r := newRigWith(t, func(c *testConfig) { c.Cluster = clockOnly{} })
 	r.refused("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"routed","deny":"web -> db"}`), "without a cluster")
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", `{"mode":"routed"}`))
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny * -> db tcp 22\n")); err == nil || !strings.Contains(err.Error(), "weft cluster join") {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny * -> db tcp 22\n"), NetworkDescription{}); err == nil || !strings.Contains(err.Error(), "weft cluster join") {
 		t.Errorf("set the policy: %v", err)
 	}
 }

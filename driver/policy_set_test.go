@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/weftnet/weft/driver/internal/savedports"
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/record"
 )
 
 func aPolicy(t *testing.T, text string) policy.Policy {
@@ -34,7 +34,7 @@ func TestSetPolicySurvivesRestartAndRepeatedCreate(t *testing.T) {
 		}
 	}
 	first := "policy=closed\nallow web -> db tcp 5432\n"
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, first)); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, first), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	is("set", first)
@@ -47,7 +47,7 @@ func TestSetPolicySurvivesRestartAndRepeatedCreate(t *testing.T) {
 	rec, _ := r.d.networkRecord(net1)
 	follow := func(set uint64, text string, want bool) {
 		t.Helper()
-		if later, err := r.d.FollowPolicy(t.Context(), rec.VNI, aPolicy(t, text), set); err != nil || later != want {
+		if later, err := r.d.FollowPolicy(t.Context(), rec.VNI, record.PolicyChange{Policy: aPolicy(t, text), Set: set}); err != nil || later != want {
 			t.Errorf("follow: %t, %v", later, err)
 		}
 	}
@@ -60,7 +60,7 @@ func TestSetPolicySurvivesRestartAndRepeatedCreate(t *testing.T) {
 	r.cluster.mu.Unlock()
 	follow(2, "policy=closed", true)
 	is("set while the clock was ahead", "policy=closed\n")
-	if err := r.d.SetPolicy(t.Context(), "no", policy.Policy{}); err == nil || !strings.Contains(err.Error(), "not on this host") {
+	if err := r.d.SetPolicy(t.Context(), "no", policy.Policy{}, NetworkDescription{}); err == nil || !strings.Contains(err.Error(), "not on this host") {
 		t.Error(err)
 	}
 }
@@ -81,7 +81,7 @@ func TestSetPolicyKeepsPreviousEgressLimit(t *testing.T) {
 		{"egress_policy=any", "policy=open\negress_policy=any\n"},
 		{"policy=closed", "policy=closed\n"},
 	} {
-		if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, x.set)); err != nil {
+		if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, x.set), NetworkDescription{}); err != nil {
 			t.Fatal(err)
 		}
 		if rec, _ := r.d.networkRecord(net1); rec.Options.Policy.String() != x.want {
@@ -100,7 +100,7 @@ func TestFailedSetPolicyIsNotAdvertised(t *testing.T) {
 		r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", "fd00:1::2/64"))
 		c.policies = nil
 		r.faults.arm(k, false)
-		err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed"))
+		err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed"), NetworkDescription{})
 		hit = r.faults.hit
 		r.faults.disarm()
 		if (err == nil) != (hit == "") {
@@ -127,7 +127,7 @@ func TestDeleteDuringPolicyChangeLeavesNoElements(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
 	r.must("CreateEndpoint", createEndpoint(net1, ep1, "10.1.0.2/24", ""))
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed\nallow a -> *\nallow b -> *")); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed\nallow a -> *\nallow b -> *"), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	went := make(chan error, 1)
@@ -155,14 +155,14 @@ func TestRefusedStepOfPolicyChangeLeavesOldPolicy(t *testing.T) {
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
 	r.must("CreateEndpoint", inGroups(ep2, "10.1.0.3/24", "web"))
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny web -> db tcp 80-90\ndeny db -> host")); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny web -> db tcp 80-90\ndeny db -> host"), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	before := r.kernel.text()
 	next := aPolicy(t, "policy=closed\nallow web -> db tcp 22,85-95\nallow host -> db")
 	for step := 1; ; step++ {
 		r.faults.arm(step, false)
-		err := r.d.SetPolicy(t.Context(), net1, next)
+		err := r.d.SetPolicy(t.Context(), net1, next, NetworkDescription{})
 		steps := strings.Join(r.faults.steps, ", ")
 		r.faults.disarm()
 		if err == nil {
@@ -184,11 +184,11 @@ func TestRollbackTakesNoStepsAfterPolicyChangeWasUndone(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny host -> db tcp 22,80-90")); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny host -> db tcp 22,80-90"), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	r.faults.refuse("exchange")
-	err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny host -> db tcp 20-25,85-95"))
+	err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny host -> db tcp 20-25,85-95"), NetworkDescription{})
 	r.faults.refuse("")
 	if n := strings.Count(fmt.Sprint(err), errFault.Error()); n != 1 {
 		t.Errorf("the kernel refused %d steps, want only the first of the change: %v", n, err)
@@ -207,7 +207,7 @@ func TestSetPolicyKeepsRefusedRemoteEntriesPending(t *testing.T) {
 		t.Fatal("nothing was refused")
 	}
 	r.faults.refuse("")
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed")); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=closed"), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.d.Follow(t.Context(), 4242); err != nil {
@@ -223,60 +223,4 @@ func (r *rig) recreate(options string) {
 	r.deleteNetwork(net1)
 	r.clock.pass(time.Second)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", options))
-}
-
-// wantLostPolicy checks which networks the status reports as lacking a policy.
-func (r *rig) wantLostPolicy(want ...string) {
-	r.t.Helper()
-	var got []string
-	for _, n := range r.d.statusFromMemory().Networks {
-		if n.LostPolicy != "" {
-			got = append(got, n.ID)
-		}
-	}
-	if strings.Join(got, " ") != strings.Join(want, " ") {
-		r.t.Errorf("networks that lack a policy: %q, want %q", got, want)
-	}
-}
-
-// lostPolicyRig returns a rig in which net1 has lost its policy, and never had ports of `weft publish`.
-func lostPolicyRig(t *testing.T) *rig {
-	t.Helper()
-	r := newRigWith(t, func(c *testConfig) { c.Cluster = clockOnly{} })
-	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
-	r.setLANOnlyPolicy()
-	r.recreate("")
-	return r
-}
-
-func TestLostPolicyIsReportedUntilItExpires(t *testing.T) {
-	r := lostPolicyRig(t)
-	r.must("CreateNetwork", createNetwork(net2, "10.2.0.0/24", ""))
-	r.restart()
-	r.wantLostPolicy(net1)
-	r.wantPortsOfRemovedNetworks("")
-	r.recreate("")
-	r.wantLostPolicy(net1)
-	r.clock.pass(savedports.LostPolicyTime)
-	r.wantLostPolicy()
-}
-
-func TestLostPolicyWarningEndsWithSetPolicy(t *testing.T) {
-	r := lostPolicyRig(t)
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "policy=open\n")); err != nil {
-		t.Fatal(err)
-	}
-	r.wantLostPolicy()
-	r.recreate("")
-	r.wantLostPolicy()
-}
-
-// Once a network's options have had the lost policy, later changes of the options are the user's own, and need no
-// warning.
-func TestLostPolicyWarningEndsWithSamePolicyInOptions(t *testing.T) {
-	r := lostPolicyRig(t)
-	r.recreate(`{"policy":"closed","allow":"192.168.1.0/24 -> * tcp 80,81","deny":"* -> 10.9.0.0/16"}`)
-	r.wantLostPolicy()
-	r.recreate("")
-	r.wantLostPolicy()
 }

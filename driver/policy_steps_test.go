@@ -16,7 +16,7 @@ func TestPolicyChangeWaitsForPacketsAfterEachStep(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny host -> db tcp 80-90")); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny host -> db tcp 80-90"), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	var events string
@@ -26,7 +26,7 @@ func TestPolicyChangeWaitsForPacketsAfterEachStep(t *testing.T) {
 	for refused := 1; ; refused++ {
 		events = ""
 		r.faults.arm(refused, false)
-		err := r.d.SetPolicy(t.Context(), net1, next)
+		err := r.d.SetPolicy(t.Context(), net1, next, NetworkDescription{})
 		r.faults.disarm()
 		commits := strings.Count(events, "commit")
 		if events != strings.Repeat("commit wait ", commits) {
@@ -61,7 +61,7 @@ func TestRepairAddsDeniedPortsBeforeAllowingAllOthers(t *testing.T) {
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
 	const old = "policy=closed\nallow db -> db icmp\n"
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, old)); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, old), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	n := r.d.networks[net1]
@@ -85,7 +85,7 @@ func TestRepairRemovesRemoteContainerBeforeRulesThatDenyIt(t *testing.T) {
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", overlayOptions))
 	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
 	c.others = map[netip.Addr]policy.Party{netip.MustParseAddr("10.1.0.20"): {Member: true, Groups: []string{"ops", "web"}}}
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, severalGroups)); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, severalGroups), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	isRemote := func(e datapath.Element) bool { return e.Set == datapath.SetFrameRemote }

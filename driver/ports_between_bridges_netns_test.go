@@ -13,6 +13,7 @@ import (
 	wire "github.com/docker/go-plugins-helpers/network"
 
 	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/plugin"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
 	"github.com/weftnet/weft/internal/testutil/waittest"
@@ -140,7 +141,7 @@ func (h bridgesHost) setPolicy(network int, text string) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.ok("a new policy", h.d.setPolicyLocked(h.t.Context(), h.d.networks[bridgeIDs[network]], p, 1))
+	h.ok("a new policy", h.d.setPolicyLocked(h.t.Context(), h.d.networks[bridgeIDs[network]], record.PolicyChange{Policy: p, Set: 1}, NetworkDescription{}))
 }
 
 // serveSources makes the server echo a byte, followed by the client's address and port.

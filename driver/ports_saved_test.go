@@ -44,9 +44,10 @@ func (r *rig) deleteNetwork(id string) {
 	r.must("DeleteNetwork", `{"NetworkID":"`+id+`"}`)
 }
 
+// setLANOnlyPolicy sets the policy of net1, which is no Compose project's: its successor refuses no container.
 func (r *rig) setLANOnlyPolicy() {
 	r.t.Helper()
-	if err := r.d.SetPolicy(r.t.Context(), net1, aPolicy(r.t, lanOnlyPolicy)); err != nil {
+	if err := r.d.SetPolicy(r.t.Context(), net1, aPolicy(r.t, lanOnlyPolicy), NetworkDescription{Name: "shop"}); err != nil {
 		r.t.Fatal(err)
 	}
 }
@@ -183,20 +184,27 @@ func TestSavedPortsStayClosedWithoutTheirPolicy(t *testing.T) {
 		r := savedPortsRig(t, "", defaultConfig)
 		r.setLANOnlyPolicy()
 		r.deleteNetwork(net1)
-		r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", options))
+		r.must("CreateNetwork", createNetwork(net2, "10.1.0.0/24", options))
 		r.restart()
-		r.startOn(net1, ep1, "10.1.0.2/24")
+		r.startOn(net2, ep1, "10.1.0.2/24")
 		r.wantOpen()
 		r.wantPortsOfRemovedNetworks("web[8080:80/tcp 8081:81/tcp] closed")
 
-		r.mustAdd("8081:81")
+		again := portsOn("web", ep1, "8081:81")
+		again.Endpoints[0].Network = net2
+		if _, err := r.d.AddPorts(t.Context(), again); err != nil {
+			t.Fatal(err)
+		}
 		r.wantOpen("8081>10.1.0.2:81")
 		r.wantPortsOfRemovedNetworks("web[8080:80/tcp] closed")
 
-		r.setLANOnlyPolicy()
+		if err := r.d.SetPolicy(t.Context(), net2, aPolicy(t, lanOnlyPolicy), NetworkDescription{Name: "shop"}); err != nil {
+			t.Fatal(err)
+		}
 		r.wantPortsOfRemovedNetworks("web[8080:80/tcp]")
-		r.leaveNet1(ep1)
-		r.startOn(net1, ep1, "10.1.0.2/24")
+		r.must("Leave", ids(net2, ep1))
+		r.must("DeleteEndpoint", ids(net2, ep1))
+		r.startOn(net2, ep2, "10.1.0.2/24")
 		r.wantOpen("8080>10.1.0.2:80", "8081>10.1.0.2:81")
 	}
 }
@@ -251,7 +259,7 @@ func TestSavedPortsSurviveReuseOfNetworkID(t *testing.T) {
 	}
 	r.leaveNet1(ep1)
 	r.deleteNetwork(net1)
-	r.wantPortsOfRemovedNetworks("web[8080:80/tcp] closed web[8081:81/tcp]")
+	r.wantPortsOfRemovedNetworks("web[8080:80/tcp] web[8081:81/tcp]")
 }
 
 // A network's options decide at which addresses a mapping is open, so saved ports need a network with the same exposure.

@@ -65,6 +65,9 @@ func (d *Driver) allocateNetwork(ctx context.Context, req wire.AllocateNetworkRe
 	if err := d.checkScope(n); err != nil {
 		return resp, err
 	}
+	if n.Options.PolicyName != "" {
+		return resp, errSwarmPolicyName
+	}
 	if _, allocated := req.Options[record.OptionJoin]; !allocated {
 		if err := mode.CheckEngineEgress(n); err != nil {
 			return resp, err

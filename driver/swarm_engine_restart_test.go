@@ -134,7 +134,7 @@ func newNodeWithInactiveNetwork(t *testing.T) *swarmNode {
 	n := newSwarmNode(t, "1", true)
 	n.startTask()
 	closed, err := policy.Parse("policy=closed")
-	err = join(err, n.d.SetPolicy(t.Context(), swm1, closed))
+	err = join(err, n.d.SetPolicy(t.Context(), swm1, closed, NetworkDescription{}))
 	err = join(err, n.d.SetAntispoof(t.Context(), swm1, true))
 	if err != nil {
 		t.Fatal(err)
@@ -153,7 +153,7 @@ func TestInactiveNetworkAdvertisesAndFollowsPolicy(t *testing.T) {
 		t.Errorf("advertised: %t, with the endpoints %v", advertised, endpoints)
 	}
 	later, set := policy.Policy{}, n.cluster.Timestamp()
-	if accepted, err := n.d.FollowPolicy(t.Context(), 4242, later, set); err != nil || !accepted {
+	if accepted, err := n.d.FollowPolicy(t.Context(), 4242, record.PolicyChange{Policy: later, Set: set}); err != nil || !accepted {
 		t.Fatalf("a later policy is not followed: %v", err)
 	}
 	n.createSwarmNetwork()

@@ -18,7 +18,7 @@ import (
 // swarm tasks.
 func (n *network) advertisement(queriesTasks bool) cluster.Advertisement {
 	rec := n.rec
-	p := cluster.Advertisement{VNI: rec.VNI, VTEP: rec.Underlay, Port: rec.Port, MTU: rec.MTU, Policy: policyOf(rec)}
+	p := cluster.Advertisement{VNI: rec.VNI, VTEP: rec.Underlay, Port: rec.Port, MTU: rec.MTU, Policy: policyOf(rec), NamesPolicies: true}
 	order := func(a, b netip.Prefix) int { return cmp.Or(a.Addr().Compare(b.Addr()), a.Bits()-b.Bits()) }
 	for _, s := range slices.SortedFunc(slices.Values(rec.Subnets), func(a, b record.Subnet) int { return order(a.Pool, b.Pool) }) {
 		p.Subnets = append(p.Subnets, s.Pool)

@@ -30,12 +30,14 @@ func TestAdmitKeepsOwnPolicyUnlessOneWasSet(t *testing.T) {
 		p.Policy = cluster.Policy{Set: set, Text: text}
 		return p
 	}
+	released := has(7, "policy=closed\n")
+	released.Policy.Released = true
 	for name, x := range map[string]struct {
-		mine   string
-		others []cluster.Advertisement
-		want   string
-		err    string
-		warns  string // the end of the warning
+		mine     string
+		others   []cluster.Advertisement
+		want     string
+		err      string
+		released bool
 	}{
 		"the same":    {mine: closed, others: []cluster.Advertisement{has(0, closed)}, want: closed},
 		"the first":   {mine: closed, others: []cluster.Advertisement{has(0, "")}, want: closed},
@@ -44,16 +46,19 @@ func TestAdmitKeepsOwnPolicyUnlessOneWasSet(t *testing.T) {
 		"none at all": {mine: "policy=open", others: []cluster.Advertisement{has(0, "")}, want: "policy=open\n"},
 		"set since": {
 			mine: "policy=open", others: []cluster.Advertisement{has(0, closed), has(7, "policy=closed\n"), has(5, closed)},
-			want: "policy=closed\n", warns: "not that of its options",
+			want: "policy=closed\n",
 		},
 		"opened since": {
 			mine: closed, others: []cluster.Advertisement{has(7, "")},
-			want: "policy=open\n", warns: `'policy=closed' 'allow web -> db' | weft policy set ` + record.Short(testNetwork(4242).ID) + " -`",
+			want: "policy=open\n",
 		},
-		"set to this":   {mine: closed, others: []cluster.Advertisement{has(7, closed), has(0, "")}, want: closed},
-		"in a swarm":    {mine: closed, others: []cluster.Advertisement{has(7, "")}, want: "policy=open\n", warns: "not that of its options"},
-		"of tomorrow":   {mine: closed, others: []cluster.Advertisement{has(7, "policy=ajar\n")}, err: "this release cannot read"},
-		"nobody has it": {mine: closed, want: closed},
+		"set to this":             {mine: closed, others: []cluster.Advertisement{has(7, closed), has(0, "")}, want: closed},
+		"in a swarm":              {mine: closed, others: []cluster.Advertisement{has(7, "")}, want: "policy=open\n"},
+		"of tomorrow":             {mine: closed, others: []cluster.Advertisement{has(7, "policy=ajar\n")}, err: "this release cannot read"},
+		"released since":          {mine: closed, others: []cluster.Advertisement{has(5, ""), released, has(7, "policy=closed\n")}, want: closed, released: true},
+		"released, and forgotten": {mine: "policy=open", others: []cluster.Advertisement{released}, err: "has it with a policy"},
+		"named":                   {mine: "policy=open", others: []cluster.Advertisement{has(5, closed), released}, want: closed},
+		"nobody has it":           {mine: closed, want: closed},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -68,6 +73,9 @@ func TestAdmitKeepsOwnPolicyUnlessOneWasSet(t *testing.T) {
 				if name == "in a swarm" {
 					n.ID = "n3rbq4trs8vhx1y0kgm2dpc5w"
 				}
+				if name == "named" {
+					n.Options.PolicyName = "shop"
+				}
 				n.Options.Policy = rulesOf(t, x.mine)
 				err := b.c.Admit(t.Context(), &n)
 				switch {
@@ -78,44 +86,12 @@ func TestAdmitKeepsOwnPolicyUnlessOneWasSet(t *testing.T) {
 				case err != nil || n.Options.Policy.String() != x.want:
 					t.Errorf("error %v, policy\n%s", err, n.Options.Policy)
 				}
-				var warning string
-				for _, entry := range b.log.AllEntries() {
-					if strings.Contains(entry.Message, "gets the policy") {
-						warning = entry.Message
-					}
-				}
-				if !strings.HasSuffix(warning, x.warns) || x.warns == "" && warning != "" {
-					t.Errorf("warning %q, want %q", warning, x.warns)
+				if err == nil && x.released != n.PolicyReleased || x.released && n.PolicySet != 7 {
+					t.Errorf("released is %t, at %d", n.PolicyReleased, n.PolicySet)
 				}
 			})
 		})
 	}
-}
-
-func TestPolicyIsComparedWithOptionsOfOtherHosts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := newFakeHost(t)
-		b.start(JoinConfig{Keys: [][]byte{make([]byte, cluster.KeyLen)}})
-		b.run()
-		b.waitFor("transport", func() bool { return len(b.transports) == 1 })
-		mine := rulesOf(t, "policy=closed\nallow web -> db")
-		for theirs, want := range map[cluster.Policy]string{
-			{}:                                    "",
-			{Text: "policy=closed\nallow * -> *"}: "",
-			{Text: "policy=closed"}:               "there",
-			{Text: "policy=ajar"}:                 "there",
-			{Text: "policy=closed", Set: 7}:       "",
-		} {
-			p := otherHost("10.44.0.0/16")
-			p.Policy = theirs
-			b.mu.Lock()
-			b.others = []cluster.Advertisement{p}
-			b.mu.Unlock()
-			if got := b.c.HostOpenedBy(t.Context(), 4242, mine); got != want {
-				t.Errorf("beside %+v, the policy opens host %q, want %q", theirs, got, want)
-			}
-		}
-	})
 }
 
 // A host adopts a policy that was set on another host, and advertises it. The host's own address is in the group

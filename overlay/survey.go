@@ -39,6 +39,9 @@ func (c *Cluster) Survey(ctx context.Context, vni uint32) cluster.Survey {
 			continue
 		}
 		s.Hosts = append(s.Hosts, cluster.SettingsOf(p))
+		if !p.NamesPolicies {
+			s.Outdated = append(s.Outdated, p.Name)
+		}
 		if s.Own != nil && own.DiffersByOptions(p.Policy) {
 			s.OtherPolicy = append(s.OtherPolicy, p.Name)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
 	"github.com/weftnet/weft/driver/policy/connections"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/progress"
@@ -46,7 +47,10 @@ connections. Any other does so for the time of --record, which turns its fast pa
 
 Each host records the connections of its own containers, and keeps them in memory until the plugin stops. PORT is the
 container's port, not the published one. COUNT is a lower bound of the attempts, and "open" for a connection that is
-older than the recording.`,
+older than the recording. In a narrow terminal, the table omits groups and deciding rules; a pipe gets them.
+
+The verdict is that of the policy: anti-spoofing, isolation or another firewall may drop what it allows. A "probe" is from
+weft explain, ping or test. Broadcasts, multicasts and connections without a packet since the start are not listed.`,
 		Example: "  weft connections shop --record 1h\n  weft connections shop --refused --follow",
 	}
 	var v connectionsView
@@ -122,10 +126,8 @@ func (p program) printConnections(v connectionsView, list []connections.Network)
 		if _, err := fmt.Fprintln(out, heading); err != nil {
 			return err
 		}
-		if rows := n.Rows(); len(rows) > 0 {
-			if err := p.printTable(slices.Insert(rows, 0, connections.Header)); err != nil {
-				return err
-			}
+		if err := p.printConnectionTable(n); err != nil {
+			return err
 		}
 		for _, note := range n.Notes() {
 			if _, err := fmt.Fprintln(out, "#", note); err != nil {
@@ -134,6 +136,23 @@ func (p program) printConnections(v connectionsView, list []connections.Network)
 		}
 	}
 	return nil
+}
+
+// printConnectionTable prints a line for each row, with as much as the terminal has room for.
+func (p program) printConnectionTable(n connections.Network) error {
+	if len(n.Connections) == 0 {
+		return nil
+	}
+	rows := slices.Insert(n.Rows(), 0, connections.Header)
+	if width := layout.Width(p.out); width > 0 && !layout.FitsWhole(rows, width) {
+		rows = slices.Insert(n.NarrowRows(), 0, connections.Header)
+		for _, heading := range []string{"LAST", "COUNT"} {
+			if !layout.FitsWhole(rows, width) {
+				rows = layout.Without(rows, heading)
+			}
+		}
+	}
+	return p.printTable(rows)
 }
 
 // followConnections prints a list, and then each connection that is new or has had further attempts, until ctx ends.

@@ -160,7 +160,7 @@ func TestConnectionsShowsVerdictsAndCanOmitAllowedOnes(t *testing.T) {
 		return nil
 	})
 	out := x.wantOutput(0, ", as long as it has a policy\n", "connections")
-	if refused := strings.Index(out, "refused by policy=closed"); refused < 0 || refused > strings.Index(out, "allowed by allow web -> db tcp 5432") {
+	if refused := strings.Index(out, "refused by policy=closed"); refused < 0 || refused > strings.Index(out, "allowed by web -> db tcp 5432") {
 		t.Error(out)
 	}
 	if out := x.wantOutput(0, "udp 53", "connections", "--refused"); strings.Contains(out, "5432") {
@@ -177,7 +177,7 @@ func TestFollowPrintsEachFurtherConnectionOnce(t *testing.T) {
 	x := newShopHost(t, shopPolicy)
 	x.useShop()
 	awaitText, awaitJSON := x.followConnections(1, "shop"), x.followConnections(0, "--json")
-	awaitText("# not listed")
+	awaitText("VERDICT")
 	awaitJSON(`"port":5432`)
 	x.sendToFront()
 	if out := awaitText(" shop: back (db) -> front (web) udp 53 refused by policy=closed\n"); strings.Contains(out, "front (web) ->") {

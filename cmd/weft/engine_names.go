@@ -23,7 +23,7 @@ const engineNameTimeout = 5 * time.Second
 // ID. For needed and the error, see askForNames.
 func (p program) engineNames(ctx context.Context, needed bool) (networks, containers map[string]string, err error) {
 	inventory, err := p.engineInventory(ctx, needed)
-	return inventory.Networks, containerNamesByEndpoint(inventory.Containers), err
+	return inventory.Networks, inventory.ContainerNames(), err
 }
 
 // engineInventory is like engineNames, with all that Docker lists.
@@ -55,7 +55,7 @@ func (p program) containerNamesOn(ctx context.Context, needed bool, network stri
 		containers, err = client.Summaries(ctx, true, filter)
 		return err
 	})
-	return containerNamesByEndpoint(containers), err
+	return listing.Inventory{Containers: containers}.ContainerNames(), err
 }
 
 // askForNames runs a query, and ignores its failure, since commands also work while Docker does not run. needed means
@@ -81,16 +81,6 @@ func (p program) askForNames(ctx context.Context, needed bool, query func(contex
 		_, _ = fmt.Fprintln(p.err, "note: Docker is slow or hangs, so IDs take the place of names")
 	}
 	return nil
-}
-
-func containerNamesByEndpoint(containers []listing.Summary) map[string]string {
-	names := map[string]string{}
-	for _, c := range containers {
-		for _, attachment := range c.Networks {
-			names[attachment.Endpoint] = c.Name
-		}
-	}
-	return names
 }
 
 // networkWord returns the word by which commands find a network. That is its ID if its name would need quotes, because

@@ -8,8 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/driver/policy/connections"
+	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -118,6 +121,7 @@ func (p program) explainSources(ctx context.Context, find func() ([]string, erro
 	if errors.As(err, new(usageError)) {
 		return src, err
 	}
+	src.Announce = func(ctx context.Context, probe connections.Probe) func() { return announceProbe(ctx, sockets, probe) }
 	for _, s := range sockets {
 		doc, aerr := p.fetchRecoveredStatus(ctx, s)
 		err = errors.Join(err, aerr)
@@ -131,4 +135,18 @@ func (p program) explainSources(ctx context.Context, find func() ([]string, erro
 		src.Plugin = err.Error()
 	}
 	return src, nil
+}
+
+// announceProbe tells the plugins that a probe begins, and returns the function that tells them of its end. A plugin that
+// does not answer records nothing either.
+func announceProbe(ctx context.Context, sockets []string, probe connections.Probe) (end func()) {
+	send := func(ctx context.Context, ended bool) {
+		ctx, cancel := context.WithTimeout(ctx, engineNameTimeout)
+		defer cancel()
+		for _, socket := range sockets {
+			_ = admin.Post(ctx, socket, admin.PathProbe, daemon.ProbeRequest{Probe: probe, Ended: ended}, new(struct{}))
+		}
+	}
+	send(ctx, false)
+	return func() { send(context.WithoutCancel(ctx), true) }
 }

@@ -74,8 +74,8 @@ func TestInterruptEndsEveryCommandThatWaitsForResponse(t *testing.T) {
 			engine := serveSilence(t, interrupt)
 			args := strings.Fields(name + " " + validArguments[name])
 			if hangs == "the plugin" {
-				// cluster join refuses the flag, and policy groups first needs Compose.
-				if c.Flag("socket") == nil || name == "cluster join" || name == "policy groups" {
+				// cluster join refuses the flag, and the other two first need Compose.
+				if c.Flag("socket") == nil || slices.Contains([]string{"cluster join", "policy groups", "policy init"}, name) {
 					continue
 				}
 				args = append(args, "--socket", engine)
@@ -155,7 +155,6 @@ func TestInterruptAfterChangeDoesNotHideIt(t *testing.T) {
 	const id = "0123456789ab"
 	for _, c := range []struct{ command, change, want string }{
 		{"policy set " + id + " -", "closed", "policy updated"},
-		{"policy forget shop", "shop", "is forgotten"},
 		{"connections " + id + " --record 1h --json", id, id},
 	} {
 		ctx, interrupt := context.WithCancel(t.Context())

@@ -87,7 +87,6 @@ func TestCommandsListAllContainersAtMostOnce(t *testing.T) {
 		{"network antispoof shop on", "shop", 0},
 		{"policy show shop --json", `"web"`, 0},
 		{"policy set shop -", "network shop", 0},
-		{"policy forget shop", "network shop", 0},
 		{"connections shop --record 1h", "network shop", 1},
 		{"drain web --wait 0", "web: drained on network shop", 1},
 		{"drain --all --wait 0", "web: drained on network shop", 1},

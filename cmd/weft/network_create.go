@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/engine"
@@ -111,6 +112,7 @@ func (p program) runCreate(ctx context.Context, c create.Command, d networkDrive
 	}
 	c.Networks = e.Networks
 	c.Policies = d.policies
+	c.StoredPolicies = d.storedPolicies
 	c.NetworkID = func(ctx context.Context, name string) (string, error) {
 		var found []engine.Network
 		if _, err := client.Inspect(ctx, engine.Networks, []string{name}, &found); err != nil || len(found) == 0 {
@@ -204,6 +206,11 @@ func (d networkDriver) survey(ctx context.Context, vni uint32) (s cluster.Survey
 		return s, errors.New("--overlay: only root can ask the plugin about other hosts; repeat the command with sudo")
 	}
 	return s, err
+}
+
+func (d networkDriver) storedPolicies(ctx context.Context) (list []status.StoredPolicy, err error) {
+	err = admin.Post(ctx, d.socket, admin.PathStoredPolicies, daemon.StoredPolicyRequest{}, &list)
+	return list, err
 }
 
 func (d networkDriver) policies(ctx context.Context) (list []matrix.Network, err error) {

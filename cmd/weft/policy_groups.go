@@ -21,6 +21,11 @@ A group has the name of its service. It begins with the project's name, as in sh
 network: one that is external, has a name, or spans hosts. A service that has a group keeps it.`,
 		Example: "  sudo weft policy groups\n  sudo weft policy groups -f prod.yaml -p shop --yes",
 	}
+	return p.editingProject(c, find, nil)
+}
+
+// editingProject completes a command that writes groups into a Compose project. With policies, it also names those.
+func (p program) editingProject(c *cobra.Command, find func() (string, error), policies migrate.Policies) *cobra.Command {
 	o := migrate.Options{Env: p.env, Superuser: p.superuser}
 	flags := c.Flags()
 	projectFlags(flags, &o)
@@ -41,13 +46,13 @@ network: one that is external, has a name, or spans hosts. A service that has a 
 		if o.Docker, err = p.dockerClient(); err != nil {
 			return err
 		}
-		return p.writeGroups(c.Context(), o, newRunner(), *yes)
+		return p.writeGroups(c.Context(), o, policies, newRunner(), *yes)
 	}
 	return c
 }
 
-func (p program) writeGroups(ctx context.Context, o migrate.Options, runner steps.Runner, yes bool) error {
-	plan, err := migrate.NewGroupPlan(ctx, o)
+func (p program) writeGroups(ctx context.Context, o migrate.Options, policies migrate.Policies, runner steps.Runner, yes bool) error {
+	plan, err := migrate.NewGroupPlan(ctx, o, policies)
 	if layout, ok := errors.AsType[migrate.LayoutError](err); ok {
 		p.printMigration(layout.ByHand)
 	}
@@ -64,6 +69,6 @@ func (p program) writeGroups(ctx context.Context, o migrate.Options, runner step
 	if err := runner.Run(ctx, plan.Steps()...); err != nil || runner.DryRun {
 		return err
 	}
-	p.printMigration([]string{"Containers get their groups when they are recreated: " + plan.ApplyCommand()})
+	p.printMigration(plan.Next())
 	return nil
 }

@@ -47,7 +47,9 @@ func (p program) mistakenNames(ctx context.Context, n matrix.Network, next polic
 	if err == nil {
 		for _, c := range e.Containers {
 			for _, endpoint := range c.Endpoints {
-				services[endpoint.ID] = matrix.Service{Project: c.Project.Name, Name: c.Service}
+				if endpoint.ID != "" { // A stopped container has no endpoint, and neither has one of another host.
+					services[endpoint.ID] = matrix.Service{Project: c.Project.Name, Name: c.Service}
+				}
 			}
 		}
 	}
@@ -60,6 +62,6 @@ func (p program) adviseGroups(m matrix.Mistaken) string {
 	if !m.Ungrouped {
 		return problem + "; write their groups instead: " + terminal.Printable(strings.Join(m.Instead, ", "))
 	}
-	return fmt.Sprintf("%s; run `%sweft policy groups` in the Compose project's directory and recreate the containers, "+
+	return fmt.Sprintf("%s; run `%sweft policy init` in the Compose project's directory and recreate the containers, "+
 		"or give each container the option group", problem, p.sudo())
 }

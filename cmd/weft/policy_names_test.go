@@ -32,7 +32,7 @@ func TestPolicySetRefusesToCutServicesThatAreNoGroups(t *testing.T) {
 		policy, says, inEffect string
 		code                   int
 	}{
-		{"policy=closed; allow worker -> cache tcp 6379", "such as cache, worker; run `sudo weft policy groups`", "policy=open", 1},
+		{"policy=closed; allow worker -> cache tcp 6379", "such as cache, worker; run `sudo weft policy init`", "policy=open", 1},
 		{"policy=closed; allow * -> cache tcp 6379", "write their groups instead: shop_cache", "policy=open", 1},
 		{"deny worker -> lan", "# rules name groups, not services or containers such as worker", "deny worker -> lan", 0},
 		{"policy=closed; allow * -> later", "# no container has group later", "allow * -> later", 0},
@@ -52,7 +52,7 @@ func TestPolicyShowNamesTheStepForServicesInTheRules(t *testing.T) {
 	x := newTestHost(t)
 	x.Network("shop", 6, `"com.docker.network.generic":{"policy":"closed","allow":"lan -> web tcp 80"}`)
 	x.Connect("shop-web-1", "shop", "10.6.0.2", "")
-	if out, _ := x.command("policy", "show", servetest.HexID("shop")); !strings.Contains(out, "weft policy groups") {
+	if out, _ := x.command("policy", "show", servetest.HexID("shop")); !strings.Contains(out, "weft policy init") {
 		t.Error(out)
 	}
 }

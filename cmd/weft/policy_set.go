@@ -4,15 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/input"
@@ -24,6 +26,9 @@ import (
 // maxPolicyFileSize limits a policy file, in bytes, including comments.
 const maxPolicyFileSize = 1 << 20
 
+// mostChangedLines limits the lines that a command shows of a change that it has made.
+const mostChangedLines = 20
+
 // policyChange is what `weft policy set` does to a network.
 type policyChange struct {
 	network matrix.Network // the network before the change
@@ -34,15 +39,49 @@ type policyChange struct {
 	containerNotes string
 }
 
-func (p program) setPolicy(ctx context.Context, find func() (string, error), word, file string, dryRun bool) error {
+// policySetOptions holds the flags of `weft policy set`.
+type policySetOptions struct{ dryRun, create bool }
+
+func (p program) setPolicy(ctx context.Context, find func() (string, error), word, file string, o policySetOptions) error {
 	written, err := p.readPolicy(ctx, file)
 	if err != nil {
 		return err
 	}
-	n, err := p.policyOf(ctx, find, daemon.PolicyRequest{}, word)
-	if err != nil {
+	target, err := p.findPolicy(ctx, find, word, !o.create)
+	switch {
+	case err != nil:
 		return err
+	case target.network != nil:
+		return p.setNetworkPolicy(ctx, find, *target.network, written, o.dryRun)
+	case target.stored != nil:
+		return p.storePolicy(ctx, find, *target.stored, written, o.dryRun)
+	case !o.create:
+		return fmt.Errorf("%w; to store a policy for a network that does not exist yet, add --create", target.unknown)
 	}
+	if _, err := record.ParsePolicyName(word); err != nil {
+		return usageError{err}
+	}
+	return p.storePolicy(ctx, find, status.StoredPolicy{Name: word}, written, o.dryRun)
+}
+
+// storePolicy replaces a policy that no network of this host has.
+func (p program) storePolicy(ctx context.Context, find func() (string, error), stored status.StoredPolicy, written policy.Policy, dryRun bool) error {
+	before, _ := policy.Parse(stored.Policy) // A new policy has no text.
+	c := policyChange{before: before, written: written, after: written.KeepingEgressLimit(before)}
+	outcome := "would be stored"
+	if !dryRun {
+		outcome = "stored"
+		req := daemon.StoredPolicyRequest{Action: daemon.PutPolicy, Name: stored.Name, Policy: c.after.String()}
+		if _, err := p.storedPolicies(context.WithoutCancel(ctx), find, req); err != nil { // An interrupt must not hide the change.
+			return err
+		}
+	}
+	_, err := fmt.Fprintf(terminal.Writer{Writer: p.out}, "policy %s: %s\n%s%s# it applies nowhere until this host has a network with policy_name=%[1]s\n",
+		stored.Name, outcome, c.changedLines(mostChangedLines), c.egressPolicyNote())
+	return err
+}
+
+func (p program) setNetworkPolicy(ctx context.Context, find func() (string, error), n matrix.Network, written policy.Policy, dryRun bool) (err error) {
 	before, _ := policy.Parse(n.Policy) // The plugin has already parsed the policy.
 	change := policyChange{network: n, before: before, written: written, after: written.KeepingEgressLimit(before)}
 	if change.containerNotes, err = p.checkServiceNames(ctx, n, change.after); err != nil {
@@ -65,7 +104,7 @@ func (p program) previewPolicy(ctx context.Context, find func() (string, error),
 	}
 	n.Policy = c.after.String()
 	_, err := fmt.Fprintf(terminal.Writer{Writer: p.dataOut()}, "network %s: policy %s\n%s%s",
-		n.Title(), c.outcome("would be updated"), c.changedLines(), c.notes(n, "would be"))
+		n.Title(), c.outcome("would be updated"), c.changedLines(math.MaxInt), c.notes(n, "would be"))
 	return err
 }
 
@@ -73,11 +112,7 @@ func (p program) previewPolicy(ctx context.Context, find func() (string, error),
 // hosts follow that are out of reach.
 func (p program) applyPolicy(ctx context.Context, find func() (string, error), c policyChange) error {
 	n := c.network
-	req := daemon.PolicyRequest{Network: n.ID, Policy: c.written.String(), Name: n.Name}
-	if n.Name == terminal.Short(n.ID) { // The ID stands in for a name that is unsafe in a shell.
-		req.Name = p.engineNetwork(ctx, n.Name).DockerName()
-	}
-	p.describeNetwork(ctx, &req)
+	req := daemon.PolicyRequest{Network: n.ID, Policy: c.written.String(), NetworkDescription: p.describeNetwork(ctx, n.ID)}
 	if ctx.Err() != nil {
 		return steps.Interrupted(ctx)
 	}
@@ -86,38 +121,37 @@ func (p program) applyPolicy(ctx context.Context, find func() (string, error), c
 	if err != nil {
 		return err
 	}
-	notes := c.notes(n, "is now")
-	if socket, err := find(); err == nil {
-		h, _ := p.fetchStatus(ctx, socket) // The policy is already set, so if the status request fails, only the note is omitted.
-		notes += closedPortsNote(h.RemovedNetworkPorts, n.ID) + restartNote(n, h.Endpoints) + c.otherHostsNote(n)
-	}
-	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: policy %s\n%s\n%s",
-		n.Title(), c.outcome("updated"), notes, c.lifetimeNote(req))
+	h := p.statusAfterChange(ctx, find)
+	notes := c.notes(n, "is now") + closedPortsNote(h.RemovedNetworkPorts, n.ID) + c.restartNotes(n, h) + lifetimeNote(n, h, c.after)
+	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: policy %s\n%s%s", n.Title(), c.outcome("updated"), c.changedLines(mostChangedLines), notes)
 	return err
 }
 
-// lifetimeNote says how long the new policy lasts, and how to keep it in a Compose file. req has what Docker knows of
-// the network.
-func (c policyChange) lifetimeNote(req daemon.PolicyRequest) string {
-	if swarm.IsNetwork(req.Network) {
-		return "This policy stays until you remove the network from the swarm.\n" + c.composeLines()
+// statusAfterChange returns the plugin's status, or an empty one: the policy has changed, so a failure only costs notes.
+func (p program) statusAfterChange(ctx context.Context, find func() (string, error)) hoststatus.Host {
+	socket, err := find()
+	if err != nil {
+		return hoststatus.Empty()
 	}
-	note, where := "", ""
-	if c.network.VNI != 0 {
-		note = "While any host has this network, this policy stays, even if you create the network with other options.\n"
-		where = " from all hosts"
-	}
-	dockerAnswered := req.Containers != nil
-	if dockerAnswered && req.Project == "" {
-		return note + "If you remove the network" + where + " and create it again, this policy may not return:\n" +
-			"see `weft policy set --help`.\n"
-	}
-	return note + "Once `docker compose down` has removed the network" + where + ", this policy returns only if it opens nothing\n" +
-		"that the Compose file closes, and weft recognizes the network: see `weft policy set --help`.\n" + c.composeLines()
+	h, _ := p.fetchStatus(ctx, socket)
+	return h
 }
 
-func (c policyChange) composeLines() string {
-	return compose.PolicyAdvice + "\n" + compose.PolicyOptions(c.after)
+// lifetimeNote says what becomes of a policy that the network does not name, and how to make it last.
+func lifetimeNote(n matrix.Network, h hoststatus.Host, p policy.Policy) string {
+	at := slices.IndexFunc(h.Networks, func(s status.Network) bool { return s.ID == n.ID })
+	switch {
+	case swarm.IsNetwork(n.ID):
+		return "# this policy lasts until you remove the network from the swarm\n"
+	case n.PolicyName != "", at < 0, h.Networks[at].PolicyStoredAs == "":
+		return ""
+	}
+	ofCompose := h.Networks[at].PolicyOverridesCompose
+	lifetime := "this policy ends with the network"
+	if ofCompose && !p.Zero() {
+		lifetime = "after `docker compose down`, `up` stops because the file lacks this policy"
+	}
+	return fmt.Sprintf("# %s; to make it last, %s\n", lifetime, remedy.NamePolicy(n.Title(), h.Networks[at].PolicyStoredAs, ofCompose))
 }
 
 // outcome returns "unchanged" if all hosts had the policy already, and otherwise the word for an update.
@@ -133,23 +167,26 @@ func (c policyChange) outcome(updated string) string {
 }
 
 // changedLines returns the lines that this host's policy loses after a minus, and those that it gains after a plus.
-func (c policyChange) changedLines() string {
-	var text strings.Builder
+func (c policyChange) changedLines(most int) string {
+	var lines []string
 	removed, added := c.before.Diff(c.after)
 	for _, line := range removed {
-		fmt.Fprintln(&text, "-", line)
+		lines = append(lines, "- "+line+"\n")
 	}
 	for _, line := range added {
-		fmt.Fprintln(&text, "+", line)
+		lines = append(lines, "+ "+line+"\n")
 	}
-	return text.String()
+	if len(lines) > most {
+		lines = append(lines[:most], fmt.Sprintf("# and %d more lines\n", len(lines)-most))
+	}
+	return strings.Join(lines, "")
 }
 
 // notes returns what the user may not expect of the new policy. n is the network with that policy, and verb is "is now"
 // or "would be".
 func (c policyChange) notes(n matrix.Network, verb string) string {
 	empty, _ := n.Empty() // The plugin has already parsed the policy, so Empty cannot fail.
-	return emptyGroupsNote(empty) + c.containerNotes + c.openedNote(verb) + c.egressPolicyNote(verb) + engineEgressNote(n) + ingressNote(n)
+	return emptyGroupsNote(empty) + c.containerNotes + c.openedNote(verb) + c.egressPolicyNote() + engineEgressNote(n) + ingressNote(n)
 }
 
 // openedNote returns a note if the old policy was closed and the new policy is open, because it lacks the line
@@ -172,6 +209,11 @@ func closedPortsNote(saved []status.RemovedNetworkPorts, network string) (notes 
 		}
 	}
 	return notes
+}
+
+// restartNotes say whose default route does not suit the network's new policy.
+func (c policyChange) restartNotes(n matrix.Network, h hoststatus.Host) string {
+	return restartNote(n, h.Endpoints) + c.otherHostsNote(n)
 }
 
 // restartNote names the containers of this host whose default route does not suit the network's policy.
@@ -218,16 +260,12 @@ func (c policyChange) otherHostsNote(n matrix.Network) string {
 	return fmt.Sprintf("# on %s, `weft doctor` names the containers whose DNS changes only at a restart\n", strings.Join(slices.Compact(hosts), ", "))
 }
 
-// egressPolicyNote returns a note if the new policy changes egress_policy, or if the previous egress_policy still
-// applies.
-func (c policyChange) egressPolicyNote(verb string) string {
-	switch {
-	case c.before.Leaving() != c.after.Leaving():
-		return fmt.Sprintf("# egress_policy %s %s, and was %s\n", verb, c.after.Leaving(), c.before.Leaving())
-	case c.written.Leaving() != c.after.Leaving():
-		return fmt.Sprintf("# egress_policy is still %s; to open the network, write egress_policy=any\n", c.after.Leaving())
+// egressPolicyNote returns a note if the previous egress_policy still applies. A new host would not get it from the file.
+func (c policyChange) egressPolicyNote() string {
+	if c.written.Leaving() == c.after.Leaving() {
+		return ""
 	}
-	return ""
+	return fmt.Sprintf("# egress_policy is still %s; write that into the file, or egress_policy=any to open the network\n", c.after.Leaving())
 }
 
 // readPolicy returns the policy in a file, or an error if it is invalid.

@@ -6,9 +6,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/testutil/servetest"
 )
 
@@ -17,12 +18,9 @@ func TestPolicySetReadsStandardInput(t *testing.T) {
 	p := testProgram(t, nil)
 	p.in, p.out = strings.NewReader("policy=closed\n"), &out
 	socket := serveFixedResponse(t, `[{"id":"n1"}]`)
-	err := p.setPolicy(t.Context(), func() (string, error) { return socket, nil }, "n1", "-", false)
+	err := p.setPolicy(t.Context(), func() (string, error) { return socket, nil }, "n1", "-", policySetOptions{})
 	if err != nil || !strings.Contains(out.String(), "network n1: policy updated") {
 		t.Errorf("%q, %v", out.String(), err)
-	}
-	if !strings.HasSuffix(out.String(), "driver_opts:\n      policy: closed\n") {
-		t.Errorf("the lines for Compose are missing: %q", out.String())
 	}
 }
 
@@ -36,7 +34,7 @@ func TestPolicySetSaysWhetherAnyHostChanges(t *testing.T) {
 		p := testProgram(t, nil)
 		p.in, p.out = strings.NewReader("deny a -> b; c -> d\n"), &out
 		socket := serveFixedResponse(t, networks)
-		err := p.setPolicy(t.Context(), func() (string, error) { return socket, nil }, "n1", "-", false)
+		err := p.setPolicy(t.Context(), func() (string, error) { return socket, nil }, "n1", "-", policySetOptions{})
 		if err != nil || !strings.HasPrefix(out.String(), "network n1: policy "+want+"\n") {
 			t.Errorf("for %s: %q, %v", networks, out.String(), err)
 		}
@@ -68,31 +66,21 @@ func TestPolicySetDryRunShowsChangesAndRefusals(t *testing.T) {
 }
 
 func TestPolicySetSaysHowLongThePolicyLasts(t *testing.T) {
-	const (
-		staysOnOverlay = "While any host has this network, this policy stays"
-		staysInSwarm   = "This policy stays until you remove the network from the swarm"
-		composeLines   = "driver_opts:\n      policy: closed\n"
-	)
-	answered := map[string][]string{}
-	for name, c := range map[string]struct {
-		network     matrix.Network
-		request     daemon.PolicyRequest
-		wantCompose bool
+	for _, c := range []struct {
+		id, policyName string
+		ofCompose      bool
+		want           string
 	}{
-		"bridge of Compose":       {request: daemon.PolicyRequest{Project: "shop", Containers: answered}, wantCompose: true},
-		"overlay of Compose":      {matrix.Network{VNI: 7}, daemon.PolicyRequest{Project: "shop", Containers: answered}, true},
-		"bridge without Compose":  {request: daemon.PolicyRequest{Containers: answered}},
-		"overlay without Compose": {network: matrix.Network{VNI: 7}, request: daemon.PolicyRequest{Containers: answered}},
-		"network of a swarm":      {request: daemon.PolicyRequest{Network: strings.Repeat("s", 25), Containers: answered}, wantCompose: true},
-		"Docker did not answer":   {wantCompose: true},
+		{id: "n1", ofCompose: true, want: "`up` stops because the file lacks this policy; to make it last, run `weft policy init`"},
+		{id: "n1", want: "ends with the network; to make it last, run `weft network update shop -o policy_name=shop`"},
+		{id: strings.Repeat("s", 25), want: "until you remove the network from the swarm"},
+		{id: "n1", policyName: "shop"},
 	} {
-		note := policyChange{network: c.network, after: policy.Policy{Closed: true}}.lifetimeNote(c.request)
-		isOverlay := c.network.VNI != 0
-		if strings.Contains(note, staysOnOverlay) != isOverlay || strings.Contains(note, composeLines) != c.wantCompose {
-			t.Errorf("%s:\n%s", name, note)
-		}
-		if inSwarm := c.request.Network != ""; strings.Contains(note, staysInSwarm) != inSwarm {
-			t.Errorf("%s:\n%s", name, note)
+		h := hoststatus.Empty()
+		h.Networks = []status.Network{{ID: c.id, PolicyStoredAs: "shop", PolicyOverridesCompose: c.ofCompose}}
+		note := lifetimeNote(matrix.Network{ID: c.id, Name: "shop", PolicyName: c.policyName}, h, policy.Policy{Closed: true})
+		if !strings.Contains(note, c.want) || strings.Count(note, "\n") != min(len(c.want), 1) {
+			t.Errorf("%+v: %q", c, note)
 		}
 	}
 }

@@ -38,6 +38,10 @@ rules, and are listed in comments.
 		if err != nil {
 			return err
 		}
+		if *forCompose && n.PolicyName != "" {
+			return fmt.Errorf("network %s: has policy_name=%s, so its rules are not in the Compose file; save the output without --compose, "+
+				"and run `%sweft policy set %[1]s FILE`", n.Title(), n.PolicyName, p.sudo())
+		}
 		s, err := traffic.Suggest()
 		if err != nil {
 			return fmt.Errorf("network %s: %w", n.Title(), err)

@@ -48,17 +48,18 @@ func TestPolicySetReportsOpenedPolicyAndEgress(t *testing.T) {
 	x.Network("shop", 6, `"com.docker.network.generic":{"egress_policy":"none"}`)
 	file := filepath.Join(t.TempDir(), "policy")
 	for _, c := range []struct{ text, want string }{
-		{"policy=closed", "# egress_policy is still none; to open the network, write egress_policy=any\n"},
-		{"egress_policy=any\npolicy=closed", "# egress_policy is now any, and was none\n"},
+		{"policy=closed", "- policy=open\n+ policy=closed\n# egress_policy is still none; write that into the file, or egress_policy=any to open the network\n"},
+		{"egress_policy=any\npolicy=closed", "- egress_policy=none\n+ egress_policy=any\n"},
 		{"policy=closed", ""},
-		{"deny * -> host", "# policy is now open, and was closed: traffic is allowed unless a rule denies it; to keep it closed, write policy=closed\n"},
-		{"policy=open", ""},
+		{"deny * -> host", "- policy=closed\n+ deny * -> host\n+ policy=open\n" +
+			"# policy is now open, and was closed: traffic is allowed unless a rule denies it; to keep it closed, write policy=closed\n"},
+		{"policy=open", "- deny * -> host\n"},
 	} {
 		if err := os.WriteFile(file, []byte(c.text), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		out, _ := x.command("policy", "set", servetest.HexID("shop"), file)
-		out, _, _ = strings.Cut(out, "\nIf you remove the network")
+		out, _, _ = strings.Cut(out, "# this policy ends with the network")
 		if _, remark, _ := strings.Cut(out, "\n"); remark != c.want {
 			t.Errorf("weft policy set, %s: %s\nwant %s", c.text, out, c.want)
 		}
@@ -94,7 +95,8 @@ func TestPolicySetNotesClosedPortsOnRecreatedNetwork(t *testing.T) {
 	says("policy updated", "policy", "set", servetest.HexID("shop"), file)
 	x.Must(t, "NetworkDriver.DeleteNetwork", `{"NetworkID":"`+servetest.HexID("shop")+`"}`)
 	x.Network("again", 6, "")
-	says("8080:80/tcp of web stays closed", "status", "networks")
+	says("a network was removed with a policy of `weft policy set`", "status")
+	says("closed until its policy of `weft policy set` is back", "status", "networks")
 	says("# 8080:80/tcp of web opens at its next start: run `docker restart web`", "policy", "set", servetest.HexID("again"), file)
 }
 

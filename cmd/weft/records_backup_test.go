@@ -53,7 +53,7 @@ func TestReinstalledPluginRestoresBackupFromKernel(t *testing.T) {
 		"host/wireguard", "host/ipsec", bootKey, "history/",
 		instanceKey, machineKey, "host/id", "ipam/duid", "ipam/ula", "swarm/self", rareSubnetsKey,
 		record.NetworkPrefix, "antispoof/", "onlink/", "parent/", record.SavedPortsPrefix, record.RemovedNetworkPortsPrefix, "port-grants/", "fixed-subnets/",
-		"pooluser/", "owndns/", "router/", "last-groups/", "network-name/", "saved-policy/", "egress-switch/", "vpn",
+		"pooluser/", "owndns/", "router/", "last-groups/", "policy/", "egress-switch/", "vpn",
 		"ipam/pool/", "ipam/addr/", "ipam/name/", "ipam/kept/", "ipam/tenant-kept/",
 		"ipam/lease/", "ipam/dhcp-clients/", "ipam/pinned/", "ipam/server/", "ipam/server-static/", "ipam/release/", "ipam/back",
 	}

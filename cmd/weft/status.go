@@ -112,7 +112,7 @@ func (p program) showStatus(ctx context.Context, sockets []string, v statusView)
 			_, _ = fmt.Fprintf(p.out, "%s%s:\n", strings.Repeat("\n", min(i, 1)), terminal.Printable(pluginTitle(s, h.Instance)))
 		}
 		if err == nil {
-			h.SetNames(inventory.Networks, containerNamesByEndpoint(inventory.Containers))
+			h.SetNames(inventory.Networks, inventory.ContainerNames())
 			if someTables && inventory.Networks != nil && (h.NamesContainers(v.Form) || statusError(h) != nil) {
 				err = p.addContainerNames(ctx, &h)
 			}

@@ -23,6 +23,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/store"
 	"github.com/weftnet/weft/internal/testutil/netnstest"
@@ -368,15 +369,41 @@ func (h *storedHost) check(t *testing.T, reboot bool) {
 func (h *storedHost) checkRecords(t *testing.T) {
 	t.Helper()
 	h.Stop(t)
-	left := map[string]bool{}
+	left, policies := map[string]bool{}, map[string]bool{}
 	for _, r := range recordsOf(t, filepath.Join(h.dir, "weft.db")) {
 		left[r.Key] = true
-	}
-	for _, r := range h.records {
-		if !left[r.Key] {
-			t.Errorf("%s: record %s is gone: %q", h.name, r.Key, r.Value)
+		if strings.HasPrefix(r.Key, "policy/") {
+			policies[policyIn(t, r)] = true
 		}
 	}
+	isConverted := regexp.MustCompile(`^(saved-policy/|network-name/|kept-ports/.*/$)`)
+	for _, r := range h.records {
+		switch {
+		case !isConverted.MatchString(r.Key) && !left[r.Key]:
+			t.Errorf("%s: record %s is gone: %q", h.name, r.Key, r.Value)
+		case isConverted.MatchString(r.Key) && (left[r.Key] || policyIn(t, r) != "" && !policies[policyIn(t, r)]):
+			t.Errorf("%s: record %s has not become a stored policy: %q", h.name, r.Key, r.Value)
+		}
+	}
+}
+
+// policyIn returns the policy in a record of any release, in one spelling, or "".
+func policyIn(t *testing.T, r store.Record) string {
+	t.Helper()
+	match := regexp.MustCompile(`"Policy":("policy=[^"]*")`).FindSubmatch(r.Value)
+	if match == nil {
+		return ""
+	}
+	var text string
+	if err := json.Unmarshal(match[1], &text); err != nil {
+		t.Fatal(err)
+	}
+	p, err := policy.Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.Egress = p.Leaving()
+	return p.String()
 }
 
 // checkReinstalled checks that the saved state of a reinstalled plugin has the records that only a reinstallation
@@ -394,8 +421,8 @@ func (h *storedHost) checkReinstalled(t *testing.T) {
 	if len(now.RemovedNetworkPorts) != 1 || now.RemovedNetworkPorts[0].LostPolicy == "" {
 		t.Errorf("%s: want ports that stay closed, got %+v", h.name, now.RemovedNetworkPorts)
 	}
-	if !slices.ContainsFunc(now.Networks, func(n status.Network) bool { return n.LostPolicy != "" }) {
-		t.Errorf("%s: no network lacks its policy", h.name)
+	if len(now.RemovedPolicies) == 0 {
+		t.Errorf("%s: no policy waits", h.name)
 	}
 	for _, c := range []struct{ pool, name, want string }{
 		{"10.92.0.0/24", "down", "10.92.0.3/24"},  // The container gets the address that it had in the removed network.
@@ -455,6 +482,8 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 	if reboot || was.Instance == "global" { // Only Docker knows which container belongs to a service.
 		left = append(left, "Status.Networks.Services", "Status.Networks.Ports")
 	}
+	storesPolicies := slices.ContainsFunc(was.Networks, func(n status.Network) bool { return n.PolicyStoredAs != "" })
+	policyField := regexp.MustCompile(`\.(RemovedPolicies|LostPolicy|LostPolicyOf|PolicyStoredAs|PolicyOverridesCompose)$`)
 	// Releases up to 1.3.0 do not report a network's default binding.
 	hadBinding := slices.ContainsFunc(was.Networks, func(n status.Network) bool { return n.Options[status.HostBinding] != "" })
 	return []cmp.Option{
@@ -474,6 +503,8 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(status.Endpoint{}, "PublishedFor"),
 		// Releases up to 1.3.0 do not report it.
 		cmpopts.IgnoreFields(status.Network{}, "PolicyAdopted"),
+		// Releases up to 1.4.0 show the policies of removed networks in other ways; see checkRecords.
+		cmp.FilterPath(func(p cmp.Path) bool { return !storesPolicies && policyField.MatchString(p.String()) }, cmp.Ignore()),
 
 		cmp.FilterPath(func(p cmp.Path) bool { return slices.Contains(left, p.String()) }, cmp.Ignore()),
 	}

@@ -87,7 +87,7 @@ type RemovedNetworkPorts struct {
 	Subnets  []netip.Prefix
 	Parent   string   `json:",omitempty"` // the LAN's interface
 	Exposure Exposure `json:",omitzero"`
-	// Policy is the text of the policy that `weft policy set` had given the network, unless it allowed everything.
+	// Policy is only in the records of 1.4.0 and earlier releases, and is ignored.
 	Policy           string `json:",omitempty"`
 	Removed, Expires time.Time
 }

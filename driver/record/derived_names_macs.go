@@ -111,3 +111,9 @@ func (n *Network) Identify(parent datapath.MAC) {
 	n.OwnMAC = datapath.HashMAC(seed)
 	n.Hop4, n.Hop6 = hashLinkLocal(seed), hashULA(seed)
 }
+
+// TrialSuffix ends the IDs of the endpoints of `weft test`, which Docker does not know. It is "weft test" in hex.
+const TrialSuffix = "776566742074657374"
+
+// IsTrial reports whether an endpoint is one of `weft test`.
+func IsTrial(endpointID string) bool { return strings.HasSuffix(endpointID, TrialSuffix) }

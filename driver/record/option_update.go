@@ -19,18 +19,27 @@ func PolicyOptions(p policy.Policy) map[string]string {
 
 // PolicyOf returns the policy that a new network gets from its options. It ignores all other options.
 func PolicyOf(options map[string]string) (policy.Policy, error) {
+	p, err := PolicyOfExisting(options)
+	if err != nil {
+		return p, err
+	}
+	return p, cmp.Or(CheckNewOptions(rawPolicyOptions(options)), p.Check())
+}
+
+// PolicyOfExisting is [PolicyOf] for an existing network, which may have rules that a new one is refused.
+func PolicyOfExisting(options map[string]string) (policy.Policy, error) {
+	n, err := ParseNetworkOptions(RespellOptions(rawPolicyOptions(options)), []string{ModeBridge}, ModeBridge)
+	return n.Options.Policy, err
+}
+
+func rawPolicyOptions(options map[string]string) map[string]any {
 	generic := map[string]any{}
 	for key, value := range options {
 		if IsPolicyOption(key) {
 			generic[key] = value
 		}
 	}
-	raw := map[string]any{plugin.OptionGeneric: generic}
-	n, err := ParseNetworkOptions(RespellOptions(raw), []string{ModeBridge}, ModeBridge)
-	if err != nil {
-		return policy.Policy{}, err
-	}
-	return n.Options.Policy, cmp.Or(CheckNewOptions(raw), n.Options.Policy.Check())
+	return map[string]any{plugin.OptionGeneric: generic}
 }
 
 // IsPolicyOption reports whether an option is a part of the policy.

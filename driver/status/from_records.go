@@ -25,8 +25,9 @@ func OfNetwork(n record.Network, t mode.Traits, link string) Network {
 	s := Network{
 		ID: n.ID, Mode: n.Mode, Link: link, Internal: n.Internal, Egress: n.Options.Egress, MTU: n.MTU,
 		VNI: n.VNI, Port: n.Port, Underlay: n.Underlay, Subnets: []Subnet{}, Created: n.Created,
-		Options: notable(n), PolicyByCommand: n.PolicySet != 0,
+		Options: notable(n), PolicyByCommand: n.PolicyByCommand(), PolicyOverridesCompose: n.PolicyProject != "",
 	}
+	s.PolicyStoredAs, _ = record.ParsePolicyName(n.PolicyStoredAs) // That of a swarm's network is no name for users.
 	s.PolicyAdopted = s.PolicyByCommand && time.Unix(0, int64(n.PolicySet)).Before(n.Created)
 	for _, err := range n.Options.Misreads() {
 		s.Misreads = append(s.Misreads, err.Error())
@@ -67,6 +68,9 @@ func notable(n record.Network) map[string]string {
 		if out := o.Policy.Leaving(); out != policy.EgressAny {
 			m["egress_policy"] = string(out)
 		}
+	}
+	if o.PolicyName != "" {
+		m[record.OptionPolicyName] = o.PolicyName
 	}
 	if len(o.EgressAllow) > 0 {
 		m["egress_allow"] = o.EgressAllow.String()

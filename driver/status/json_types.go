@@ -23,7 +23,7 @@ type Status struct {
 	Unclaimed []string `json:"unclaimed"`
 	// RemovedNetworkPorts has the ports of `weft publish` that removed networks had saved.
 	RemovedNetworkPorts []RemovedNetworkPorts `json:"keptPorts,omitempty"`
-	// RemovedPolicies has the policies of `weft policy set` that ended with their networks, if their names are known.
+	// RemovedPolicies has the policies that wait: their networks lacked the option policy_name, and are removed.
 	RemovedPolicies []RemovedPolicy `json:"removedPolicies,omitempty"`
 }
 
@@ -32,7 +32,23 @@ type RemovedPolicy struct {
 	Name   string `json:"name"`
 	Policy string `json:"policy"`
 	// InEffectOn has the IDs of the networks that have the same policy now.
-	InEffectOn []string `json:"inEffectOn,omitempty"`
+	InEffectOn []string  `json:"inEffectOn,omitempty"`
+	Expires    time.Time `json:"expires,omitzero"`
+	// RefusesContainers is set if the containers of the network's successor do not start meanwhile.
+	RefusesContainers bool `json:"refusesContainers,omitempty"`
+}
+
+// StoredPolicy is a policy that a host keeps by name.
+type StoredPolicy struct {
+	Name   string `json:"name"`
+	Policy string `json:"policy"`
+	// Network is the ID of the last network that had the policy. InUse is set if that still exists.
+	Network string `json:"network,omitempty"`
+	InUse   bool   `json:"inUse,omitempty"`
+	// Waits is set for a [RemovedPolicy], whose fields follow.
+	Waits             bool      `json:"waits,omitempty"`
+	Expires           time.Time `json:"expires,omitzero"`
+	RefusesContainers bool      `json:"refusesContainers,omitempty"`
 }
 
 // RemovedNetworkPorts are the ports that a removed network had saved for a container's name. They return when a
@@ -89,9 +105,11 @@ type Network struct {
 	PolicyByCommand bool `json:"policyByCommand,omitempty"`
 	// PolicyAdopted is set if that command ran before the network was created: on another host, or on a removed network.
 	PolicyAdopted bool `json:"policyAdopted,omitempty"`
-	// LostPolicy is the policy that `weft policy set` had given a removed network with the same subnet and parent. It
-	// is set until this network has the same policy in its options, or any policy from `weft policy set`. Commands
-	// match by name instead, where they know both names.
+	// PolicyStoredAs is the name under which that policy is stored. PolicyOverridesCompose is set if the network is a
+	// Compose project's, whose file does not name it.
+	PolicyStoredAs         string `json:"policyStoredAs,omitempty"`
+	PolicyOverridesCompose bool   `json:"policyOverridesCompose,omitempty"`
+	// LostPolicy is the waiting policy of a removed network with this one's name. Only commands know names, and set it.
 	LostPolicy string `json:"lostPolicy,omitempty"`
 	// LostPolicyOf is the name of the network that had LostPolicy, if it is known.
 	LostPolicyOf string `json:"lostPolicyOf,omitempty"`

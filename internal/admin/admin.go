@@ -45,6 +45,10 @@ const (
 	PathSurvey = "/v1/cluster/survey"
 	// PathConnections returns the recorded connections, and starts or ends a recording.
 	PathConnections = "/v1/connections"
+	// PathProbe tells the recording that a command begins or ends a probe.
+	PathProbe = "/v1/connections/probe"
+	// PathStoredPolicies lists and changes the stored policies.
+	PathStoredPolicies = "/v1/policy/stored"
 	// PathDrain withdraws the routes to containers, or announces them again.
 	PathDrain = "/v1/drain"
 	// PathAntispoof turns a network's source address check on or off.

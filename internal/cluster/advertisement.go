@@ -28,6 +28,8 @@ type Advertisement struct {
 	// Spaces are the address spaces of Subnets, in the same order. Empty if unknown.
 	Spaces []Space `json:"spaces,omitempty"`
 	Policy Policy  `json:"policy,omitzero"`
+	// NamesPolicies is set by the releases that know the option policy_name and [Policy.Released].
+	NamesPolicies bool `json:"namesPolicies,omitempty"`
 	// Endpoints are sorted by MAC.
 	Endpoints []Endpoint `json:"endpoints,omitempty"`
 }
@@ -66,7 +68,7 @@ func (p Advertisement) same(o Advertisement) bool {
 func (p Advertisement) sameSettings(o Advertisement) bool {
 	return p.Host == o.Host && p.Name == o.Name && p.VNI == o.VNI && p.Gone == o.Gone && p.Fits(o) == nil &&
 		p.VTEP == o.VTEP && p.Encryption == o.Encryption && p.Ways.Same(o.Ways) &&
-		slices.Equal(p.Ranges, o.Ranges) && slices.Equal(p.Spaces, o.Spaces) && p.Policy == o.Policy
+		slices.Equal(p.Ranges, o.Ranges) && slices.Equal(p.Spaces, o.Spaces) && p.Policy == o.Policy && p.NamesPolicies == o.NamesPolicies
 }
 
 // ipv4 returns the IPv4 address, or the zero Addr.

@@ -12,6 +12,8 @@ type Survey struct {
 	Own *Settings `json:",omitempty"`
 	// OtherPolicy has the names of the hosts whose options give the network another policy than this host's.
 	OtherPolicy []string `json:",omitempty"`
+	// Outdated has the names of the hosts whose release knows no named policies.
+	Outdated []string `json:",omitempty"`
 	// Incomplete says why Hosts may lack a host, and what to do.
 	Incomplete string `json:",omitempty"`
 }

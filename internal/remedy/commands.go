@@ -12,7 +12,7 @@ var WeftCommands = []string{
 	"address static", "address takeover",
 	"cluster forget", "cluster join", "cluster leave", "cluster new-id", "cluster ps", "cluster token",
 	"network antispoof", "network create", "network follow-router", "network forget", "network restore", "network update",
-	"policy forget", "policy groups", "policy set", "policy show", "policy suggest", "policy test", "policy try",
+	"policy forget", "policy groups", "policy init", "policy set", "policy show", "policy suggest", "policy test", "policy try",
 	"secret add", "secret prune", "secret remove", "secret use",
 	"completion", "connections", "dns", "doctor", "drain", "explain", "expose", "help", "identity", "install", "logs", "migrate", "ping",
 	"ps", "publish", "serve", "set", "status", "support", "test", "uninstall", "unpublish", "upgrade", "version",

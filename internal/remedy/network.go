@@ -32,3 +32,18 @@ func SetPolicyWith(sudo, network, policy string) string {
 	lines := strings.ReplaceAll(strings.TrimSpace(policy), "\n", "' '")
 	return `printf '%s\n' '` + lines + "' | " + sudo + "weft policy set " + network + " -"
 }
+
+// KeepOrDropPolicy returns the choices for a policy of `weft policy set` that a network's options do not name. It ends
+// with a command.
+func KeepOrDropPolicy(name string) string {
+	return "to keep it, create the network again with `policy_name: " + name + "` in place of its own rules; " +
+		"to drop it, which opens what it closed, run `weft policy forget " + name + "`"
+}
+
+// NamePolicy says how the policy of `weft policy set` becomes a running network's own. name is what it is stored under.
+func NamePolicy(network, name string, ofCompose bool) string {
+	if ofCompose {
+		return "run `weft policy init` in the project's directory"
+	}
+	return "run `weft network update " + network + " -o policy_name=" + name + "`, which restarts its containers"
+}

@@ -19,7 +19,6 @@ var ErrUnpublished = errors.New("the port is no longer published")
 var (
 	errOtherNetwork = errors.New("it was published on another network")
 	errNoRecord     = errors.New("an earlier release of weft did not record who could reach it")
-	errPolicyLost   = errors.New("the network has lost its policy of `weft policy set`")
 	errNotAtStart   = errors.New("the network was more open when the container started")
 )
 
@@ -147,14 +146,11 @@ func (t *Table) Check(networks Networks, e record.Endpoint, m record.Mapping) er
 	n := networks[e.Network]
 	own := g.originOn(e.Network)
 	_, err := s.findOrigin(networks, g, e)
-	lostPolicy, _ := t.LostPolicy(n)
 	switch {
 	case !g.Endpoints[e.ID]:
 		return cmp.Or(err, errNotAtStart)
 	case own >= 0 && (err != nil || g.Origins[own].Published):
 		return err
-	case own < 0 && lostPolicy != "":
-		return errPolicyLost
 	}
 	now := portmove.LimitsOf(n.Network, e.Groups, m)
 	for i, o := range g.Origins {

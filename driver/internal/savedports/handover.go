@@ -7,7 +7,7 @@ import (
 	"github.com/weftnet/weft/driver/record"
 )
 
-// HandOver gives a network the saved ports and the name of the removed networks that it replaces. The grants keep the
+// HandOver gives a network the saved ports of the removed networks that it replaces. The grants keep the
 // limits of those networks, so a port stays closed if the successor admits further clients. It may be repeated.
 func (t *Table) HandOver(ctx context.Context, predecessors []string, successor string) error {
 	return t.update(ctx, func(s *state) {
@@ -21,9 +21,6 @@ func (t *Table) HandOver(ctx context.Context, predecessors []string, successor s
 		for key, k := range s.removed {
 			if !slices.Contains(predecessors, networkOfKey(key)) {
 				continue
-			}
-			if name := s.removedName(key); name != "" {
-				s.networkNames[successor] = name
 			}
 			for _, m := range k.Ports {
 				s.saveMapping(successor, k.Name, m)

@@ -114,7 +114,7 @@ func (s *state) markRemoved(g *grant, n Network, now time.Time) {
 // keepLimitsOfCommand narrows the origins that n would have replaced to its policy of `weft policy set`. Otherwise, it
 // would depend on whether the container has run on n whether its port opens on the next network.
 func (s *state) keepLimitsOfCommand(g *grant, n Network) {
-	if policyByCommand(n) == "" {
+	if !n.PolicyByCommand() || n.Options.Policy.Zero() {
 		return
 	}
 	for i, o := range g.Origins {

@@ -17,11 +17,10 @@ import (
 const (
 	GrantsPrefix = "port-grants/"   // The container's name follows.
 	fixedPrefix  = "fixed-subnets/" // The network's ID follows.
-	namePrefix   = "network-name/"  // The network's ID follows.
 )
 
 // prefixes has the kinds of records in the order in which they are written.
-var prefixes = []string{namePrefix, fixedPrefix, GrantsPrefix, record.SavedPortsPrefix, record.RemovedNetworkPortsPrefix}
+var prefixes = []string{fixedPrefix, GrantsPrefix, record.SavedPortsPrefix, record.RemovedNetworkPortsPrefix}
 
 // grantsRecord has the grants of one container name.
 type grantsRecord struct {
@@ -33,12 +32,6 @@ type grantsRecord struct {
 type fixedRecord struct {
 	Version int
 	Subnets []netip.Prefix
-}
-
-// nameRecord has a network's name in Docker.
-type nameRecord struct {
-	Version int
-	Name    string
 }
 
 // Load reads the records. It may be repeated.
@@ -82,10 +75,6 @@ func read(ctx context.Context, from Store) (*state, error) {
 func (s *state) decode(prefix string, r store.Record) (err error) {
 	id := strings.TrimPrefix(r.Key, prefix)
 	switch prefix {
-	case namePrefix:
-		var rec nameRecord
-		err = store.Decode(r.Key, r.Value, &rec)
-		s.networkNames[id] = rec.Name
 	case fixedPrefix:
 		var rec fixedRecord
 		err = store.Decode(r.Key, r.Value, &rec)
@@ -101,16 +90,15 @@ func (s *state) decode(prefix string, r store.Record) (err error) {
 	case record.RemovedNetworkPortsPrefix:
 		var rec record.RemovedNetworkPorts
 		err = store.Decode(r.Key, r.Value, &rec)
-		s.removed[r.Key] = rec
+		if len(rec.Ports) > 0 { // Otherwise, it has a policy for package storedpolicy to convert.
+			s.removed[r.Key] = rec
+		}
 	}
 	return err
 }
 
 func (s *state) encode() (map[string]string, error) {
 	records := map[string]any{}
-	for id, name := range s.networkNames {
-		records[namePrefix+id] = nameRecord{Version: store.RecordVersion, Name: name}
-	}
 	for id, subnets := range s.fixed {
 		records[fixedPrefix+id] = fixedRecord{Version: store.RecordVersion, Subnets: subnets}
 	}
@@ -180,5 +168,5 @@ func writeOrder(records map[string]string) (keys []string) {
 
 // KeyPrefixes returns the prefixes of this package's keys in the host's store.
 func KeyPrefixes() []string {
-	return []string{record.SavedPortsPrefix, record.RemovedNetworkPortsPrefix, GrantsPrefix, fixedPrefix, namePrefix}
+	return []string{record.SavedPortsPrefix, record.RemovedNetworkPortsPrefix, GrantsPrefix, fixedPrefix}
 }

@@ -9,5 +9,4 @@ import (
 func TestCompatibleGrantsKeepReleasedFields(t *testing.T) {
 	compattest.Stored(t, "port-grants", grantsRecord{})
 	compattest.Stored(t, "fixed-subnets", fixedRecord{})
-	compattest.Stored(t, "network-name", nameRecord{})
 }

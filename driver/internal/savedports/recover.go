@@ -17,7 +17,6 @@ func (t *Table) Recover(ctx context.Context, networks Networks, containers [][]r
 	return t.update(ctx, func(s *state) {
 		maps.DeleteFunc(s.saved, func(id string, _ map[string][]record.Mapping) bool { return networks[id].ID == "" })
 		maps.DeleteFunc(s.fixed, func(id string, _ []netip.Prefix) bool { return networks[id].ID == "" })
-		s.pruneNetworkNames(networks)
 		for _, container := range containers {
 			for _, e := range container {
 				for _, m := range e.Added {

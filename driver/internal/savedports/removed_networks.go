@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/weftnet/weft/driver/publish"
@@ -33,14 +34,13 @@ func (t *Table) RemoveNetwork(ctx context.Context, n Network, others Networks, k
 	removed := clock.NotBefore(now, earlier...)
 	k := record.RemovedNetworkPorts{
 		Version: store.RecordVersion, Subnets: n.pools(), Parent: n.Scope, Exposure: n.Options.Exposure(),
-		Policy: policyByCommand(n), Removed: removed, Expires: now.Add(keep),
+		Removed: removed, Expires: now.Add(keep),
 	}
 	return t.update(ctx, func(s *state) {
 		for _, g := range s.allGrants() {
 			s.markRemoved(g, n, removed)
 		}
 		if len(k.Subnets) > 0 {
-			s.savePolicy(n, k)
 			for name, list := range s.saved[n.ID] {
 				k.Name, k.Ports = name, list
 				s.removed[removedKey(n, name)] = k
@@ -49,7 +49,6 @@ func (t *Table) RemoveNetwork(ctx context.Context, n Network, others Networks, k
 		delete(s.saved, n.ID)
 		delete(s.fixed, n.ID)
 		s.pruneRemoved(now)
-		s.pruneNetworkNames(others)
 	})
 }
 
@@ -76,6 +75,12 @@ func removedKey(n Network, name string) string {
 	return fmt.Sprintf("%s%s/%d/%s", record.RemovedNetworkPortsPrefix, n.ID, n.Created.UnixNano(), name)
 }
 
+// networkOfKey returns the network's ID in a result of [removedKey].
+func networkOfKey(key string) string {
+	id, _, _ := strings.Cut(strings.TrimPrefix(key, record.RemovedNetworkPortsPrefix), "/")
+	return id
+}
+
 // pruneRemoved deletes the expired records of removed networks, and the oldest if there are too many.
 func (s *state) pruneRemoved(now time.Time) {
 	maps.DeleteFunc(s.removed, func(_ string, k record.RemovedNetworkPorts) bool { return !now.Before(k.Expires) })
@@ -92,7 +97,7 @@ func samePlace(k record.RemovedNetworkPorts, n Network) bool {
 }
 
 func offeredOn(k record.RemovedNetworkPorts, n Network) bool {
-	return len(k.Ports) > 0 && n.Options.Egress == record.EgressDriver && samePlace(k, n)
+	return n.Options.Egress == record.EgressDriver && samePlace(k, n)
 }
 
 // removedKeysFor returns the keys of the removed networks' records whose ports n offers to its containers.
@@ -123,31 +128,29 @@ func (s *state) deleteFromRemoved(key, name string, m record.Mapping) {
 	}
 }
 
-// Status lists the ports of removed networks, sorted by container name.
-func (t *Table) Status(networks Networks) (list []status.RemovedNetworkPorts) {
+// Status lists the ports of removed networks, sorted by container name. waiting has the policies of removed networks.
+func (t *Table) Status(networks Networks, waiting []status.StoredPolicy) (list []status.RemovedNetworkPorts) {
 	s := t.state.Load()
 	ids := slices.Sorted(maps.Keys(networks))
 	for key, k := range s.removed {
-		if len(k.Ports) == 0 || !t.now().Before(k.Expires) {
+		if !t.now().Before(k.Expires) {
 			continue
 		}
-		shown := status.RemovedNetworkPorts{
-			Container: k.Name, Ports: publish.Texts(k.Ports), Subnets: k.Subnets, Parent: k.Parent, Expires: k.Expires, LostPolicy: k.Policy,
+		shown := status.RemovedNetworkPorts{Container: k.Name, Ports: publish.Texts(k.Ports), Subnets: k.Subnets, Parent: k.Parent, Expires: k.Expires}
+		if i := slices.IndexFunc(waiting, func(p status.StoredPolicy) bool { return p.Network == networkOfKey(key) }); i >= 0 {
+			shown.LostPolicy, shown.LostPolicyOf = waiting[i].Policy, waiting[i].Name
 		}
 		for _, id := range ids {
 			if !offeredOn(k, networks[id]) {
 				continue
 			}
 			if s.returnsOn(networks, k, id) {
-				shown.Network, shown.LostPolicy = id, ""
+				shown.Network, shown.LostPolicy, shown.LostPolicyOf = id, "", ""
 				break
 			}
-			if policyMissing(k, networks[id]) {
+			if shown.LostPolicy != "" && !networks[id].PolicyByCommand() {
 				shown.Network = cmp.Or(shown.Network, id)
 			}
-		}
-		if shown.LostPolicy != "" {
-			shown.LostPolicyOf = s.removedName(key)
 		}
 		list = append(list, shown)
 	}

@@ -57,11 +57,9 @@ type Table struct {
 // state has the contents of all records.
 type state struct {
 	saved   map[string]map[string][]record.Mapping // the ports of existing networks, by network ID and container name
-	removed map[string]record.RemovedNetworkPorts  // the ports and policies of removed networks, by store key
+	removed map[string]record.RemovedNetworkPorts  // the ports of removed networks, by store key
 	grants  map[string][]*grant                    // by container name
 	fixed   map[string][]netip.Prefix              // the subnets that the user wrote, by network ID
-
-	networkNames map[string]string // the names that `weft policy set` has sent, by network ID
 }
 
 // New returns an empty table; [Table.Load] reads the records. Methods with a context call hasEndpoint.
@@ -74,7 +72,7 @@ func New(s Store, now func() time.Time, hasEndpoint func(id string) bool) *Table
 func newState() *state {
 	return &state{
 		saved: map[string]map[string][]record.Mapping{}, removed: map[string]record.RemovedNetworkPorts{},
-		grants: map[string][]*grant{}, fixed: map[string][]netip.Prefix{}, networkNames: map[string]string{},
+		grants: map[string][]*grant{}, fixed: map[string][]netip.Prefix{},
 	}
 }
 
@@ -82,7 +80,6 @@ func (s *state) clone() *state {
 	c := newState()
 	maps.Copy(c.removed, s.removed)
 	maps.Copy(c.fixed, s.fixed)
-	maps.Copy(c.networkNames, s.networkNames)
 	for id, names := range s.saved {
 		c.saved[id] = maps.Clone(names)
 	}

@@ -49,6 +49,7 @@ func (l *List) AddAttempts(changes map[datapath.Attempt]uint64, r Resolver, judg
 	for _, c := range found {
 		verdict := judge.Decide(c)
 		c.Allowed, c.By = verdict.Allowed, verdict.By
+		c.Probe = isProbe(c, r.Probes)
 		if !c.Allowed {
 			refused += c.Count
 		}

@@ -87,6 +87,8 @@ type Resolver struct {
 	// Others has the containers of the host's other networks by address, and Bridges their bridges by bridge port.
 	Others  map[netip.Addr]Local
 	Bridges map[string]string
+	// Probes has the paths that commands are probing.
+	Probes []Probe
 }
 
 // Connection returns an attempt as a connection of the network, without a count or a verdict. It returns false if the

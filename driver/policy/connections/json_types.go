@@ -110,6 +110,8 @@ type Connection struct {
 	Last        time.Time `json:"last"`
 	Allowed     bool      `json:"allowed"`
 	By          string    `json:"by"` // the rule or the option that decides
+	// Probe is set if only `weft explain`, `weft ping` or `weft test` has sent these packets. Only the client's host knows.
+	Probe bool `json:"probe,omitempty"`
 }
 
 // Service returns the protocol and the port as a rule has them, such as "tcp 80" or "icmp".

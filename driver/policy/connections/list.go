@@ -82,6 +82,7 @@ func (l *List) Add(c Connection, now time.Time) {
 	c.First, c.Last = now, now
 	if old := l.shares[s][key]; old != nil {
 		c.First, c.Count, c.Established = old.First, old.Count+c.Count, old.Established || c.Established
+		c.Probe = c.Probe && old.Probe
 		*old = c
 		return
 	}

@@ -27,10 +27,19 @@ type row struct {
 
 // Rows returns the connections as a table for people, with the refused ones first. Both IP families of a container share
 // a row. So do the many ports of a scan, and many addresses on the LAN or the internet.
-func (n Network) Rows() (table [][]string) {
+func (n Network) Rows() [][]string {
+	return n.table(func(c Connection) rowKey { return rowKey{c.From.Label(), c.To.Label(), c.Service(), c.Verdict()} })
+}
+
+// NarrowRows is [Network.Rows] for a narrow terminal: without groups, and without the reason for a verdict.
+func (n Network) NarrowRows() [][]string {
+	return n.table(func(c Connection) rowKey { return rowKey{c.From.placed(), c.To.placed(), c.Service(), c.outcome()} })
+}
+
+func (n Network) table(describe func(Connection) rowKey) (table [][]string) {
 	var rows []row
 	for _, c := range n.Connections {
-		rows = append(rows, row{rowKey{c.From.Label(), c.To.Label(), c.Service(), c.Verdict()}, c, c.Count, c.Last})
+		rows = append(rows, row{describe(c), c, c.Count, c.Last})
 	}
 	rows = merge(rows)
 	rows = fold(rows, "addresses", func(r *row) (*string, string) { return &r.from, r.example.From.unnamedZone() })
@@ -98,10 +107,7 @@ func (e End) unnamedZone() string {
 
 // Label returns the End's title with its host, and with the words by which rules match it: its groups or its zone.
 func (e End) Label() string {
-	label := e.Title()
-	if e.Host != "" {
-		label += " on " + e.Host
-	}
+	label := e.placed()
 	switch {
 	case e.Kind == Outside:
 		label += " (" + e.Zone() + ")"
@@ -113,12 +119,28 @@ func (e End) Label() string {
 	return label
 }
 
-// Verdict returns the verdict with its reason, as `weft policy test` words it.
-func (c Connection) Verdict() string {
-	if c.Allowed {
-		return "allowed by " + c.By
+// placed returns the End's title with its host.
+func (e End) placed() string {
+	if e.Host != "" {
+		return e.Title() + " on " + e.Host
 	}
-	return "refused by " + c.By
+	return e.Title()
+}
+
+// Verdict returns the verdict with the rule or the option that decides.
+func (c Connection) Verdict() string {
+	return c.outcome() + " by " + strings.TrimPrefix(c.By, "allow ")
+}
+
+func (c Connection) outcome() string {
+	outcome := "refused"
+	if c.Allowed {
+		outcome = "allowed"
+	}
+	if c.Probe {
+		return "probe " + outcome
+	}
+	return outcome
 }
 
 func countText(count uint64) string {
@@ -151,7 +173,7 @@ func (n Network) Period() string {
 	return "records since " + since + ", until " + until
 }
 
-// Notes returns what a reader must know about the list, one sentence for each item.
+// Notes returns what is special about the list, one sentence for each item.
 func (n Network) Notes() (notes []string) {
 	if n.FastPathOff {
 		notes = append(notes, "the fast path is off while the network records")
@@ -163,10 +185,9 @@ func (n Network) Notes() (notes []string) {
 		notes = append(notes, e.Label()+" has had too many clients, so some of them are missing")
 	}
 	for _, traffic := range n.Unseen {
-		notes = append(notes, "not listed: "+traffic)
-	}
-	if len(n.Connections) > 0 {
-		notes = append(notes, "the verdict is that of the policy; anti-spoofing, isolation or another firewall may drop what it allows")
+		if !slices.Contains(neverSeen, traffic) {
+			notes = append(notes, "not listed: "+traffic)
+		}
 	}
 	return notes
 }

@@ -1,13 +1,20 @@
 package connections
 
-import "github.com/weftnet/weft/driver/record"
+import (
+	"slices"
+
+	"github.com/weftnet/weft/driver/record"
+)
 
 // UnseenElsewhere is the item of [Unseen] that the lists of the other hosts make up for.
 const UnseenElsewhere = "connections in which no container of this host takes part"
 
+// neverSeen has the items of [Unseen] that all networks have.
+var neverSeen = []string{"connections that have carried no packet since then", "broadcasts and multicasts"}
+
 // Unseen describes the traffic of a network that the firewall does not record.
 func Unseen(n record.Network) []string {
-	list := []string{"connections that have carried no packet since then", "broadcasts and multicasts"}
+	list := slices.Clone(neverSeen)
 	if n.VNI != 0 || n.Mode == record.ModeRouted {
 		list = append(list, UnseenElsewhere)
 	}

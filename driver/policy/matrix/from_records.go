@@ -19,7 +19,8 @@ func Of(n record.Network, here []record.Endpoint) Network {
 		v.EgressGateway = n.Options.Via.String()
 	}
 	v.EngineEgress = n.Options.Egress == record.EgressEngine && !n.Internal
-	if n.PolicySet != 0 {
+	v.PolicyName = n.Options.PolicyName
+	if n.PolicyByCommand() {
 		v.Set = time.Unix(0, int64(n.PolicySet)).UTC()
 	}
 	for _, e := range here {

@@ -27,6 +27,8 @@ type Network struct {
 	// Set is when `weft policy set` last changed the policy. It is zero if the policy still comes from the network's
 	// options.
 	Set time.Time `json:"set,omitzero"`
+	// PolicyName is the value of the option policy_name.
+	PolicyName string `json:"policyName,omitempty"`
 	// EgressAllow is the value of the option egress_allow. If set, it alone decides which traffic leaves the network.
 	EgressAllow string `json:"egressAllow,omitempty"`
 	// LocalGroups is set if groups apply only to local containers. Rules then treat containers on other hosts as
@@ -174,8 +176,7 @@ const otherProto datapath.Proto = 47 // IP protocol 47 is GRE
 
 // allowedTraffic returns the traffic that one party may send to another, in the syntax of the rules.
 func allowedTraffic(p policy.Policy, from, to policy.Party) string {
-	p.Egress = p.Leaving() // the effective egress depends on all rules, so compute it before filtering the rules
-	p.Allow, p.Deny = rulesCovering(p, p.Allow, from, to), rulesCovering(p, p.Deny, from, to)
+	p = between(p, from, to)
 	rest := p.Decide(from, to, otherProto, 0).Allowed
 	var but []string // the ports whose verdict differs from that of other traffic
 	for _, proto := range protocols {
@@ -191,6 +192,13 @@ func allowedTraffic(p policy.Policy, from, to policy.Party) string {
 		return "all but " + text
 	}
 	return cmp.Or(text, "none")
+}
+
+// between returns a policy with only the rules that cover two parties.
+func between(p policy.Policy, from, to policy.Party) policy.Policy {
+	p.Egress = p.Leaving() // the effective egress depends on all rules, so compute it before filtering the rules
+	p.Allow, p.Deny = rulesCovering(p, p.Allow, from, to), rulesCovering(p, p.Deny, from, to)
+	return p
 }
 
 // rulesCovering returns those of a policy's rules that cover both parties.

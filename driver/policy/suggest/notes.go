@@ -40,7 +40,7 @@ func (n naming) warnings(allowed, refused []seen) []string {
 		}
 	}
 	warn("* covers all containers, and stands for those without a group: %s; "+
-		"for narrower rules, run `weft policy groups` in their Compose projects, and recreate them", ungrouped)
+		"for narrower rules, run `weft policy init` in their Compose projects, and recreate them", ungrouped)
 	warn("lan,internet stands for addresses in a host's on-link IPv6 prefixes, which need both: %s; "+
 		"to keep the internet out, write their subnet instead", onLink)
 	warn("clients that behave like a port scan get no rules: %s; if they are yours, take their rules from below", scanners)

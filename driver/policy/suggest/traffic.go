@@ -2,6 +2,8 @@ package suggest
 
 import (
 	"cmp"
+	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/weftnet/weft/driver/policy"
@@ -26,7 +28,7 @@ type seen struct {
 	limited bool // whether its client has opened more connections than weft records, as a scanner does
 }
 
-// NewTraffic combines this host's list of a network with those of other hosts.
+// NewTraffic combines this host's list of a network with those of other hosts. It leaves out weft's own probes.
 func NewTraffic(n matrix.Network, local connections.Network, others ...connections.Network) Traffic {
 	t := Traffic{network: n, lists: append([]connections.Network{local}, others...)}
 	t.present, _ = policy.Parse(n.Policy) // The plugin has already parsed the policy.
@@ -37,8 +39,12 @@ func NewTraffic(n matrix.Network, local connections.Network, others ...connectio
 			limited = append(limited, known.update(client, list.Host))
 		}
 	}
+	probes := probePaths(t.lists)
 	for i, list := range t.lists {
 		for _, c := range list.Connections {
+			if c.Probe || c.From.Endpoint == "" && probes[pathOf(c)] {
+				continue
+			}
 			c.From = known.update(c.From, list.Host)
 			c.To = known.update(c.To, list.Host)
 			isClient := func(e connections.End) bool { return isSameClient(e, c.From) }
@@ -46,6 +52,31 @@ func NewTraffic(n matrix.Network, local connections.Network, others ...connectio
 		}
 	}
 	return t
+}
+
+// path is what the lists of two hosts have in common for one connection.
+type path struct {
+	from, to netip.Addr
+	service  string
+}
+
+func pathOf(c connections.Connection) path { return path{c.From.Address, c.To.Address, c.Service()} }
+
+// probePaths returns the paths on which only weft's own probes have been seen. The server's host cannot tell them from
+// other packets, but the client's can.
+func probePaths(lists []connections.Network) map[path]bool {
+	probes, used := map[path]bool{}, map[path]bool{}
+	for _, list := range lists {
+		for _, c := range list.Connections {
+			if c.Probe {
+				probes[pathOf(c)] = true
+			} else if c.From.Endpoint != "" || c.From.Kind == connections.Host && c.From.Host == "" {
+				used[pathOf(c)] = true
+			}
+		}
+	}
+	maps.DeleteFunc(probes, func(p path, _ bool) bool { return used[p] })
+	return probes
 }
 
 // isSameClient reports whether two ends are one client. A container has an address of each IP family.

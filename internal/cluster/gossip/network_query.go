@@ -62,7 +62,9 @@ func (q *networkQuery) take(m message) {
 		p := k.Advertisement
 		known, ok := q.advertisements[p.Host]
 		usable := p.VNI == q.vni && !p.Gone && k.Base == 0 && p.Check(until) == nil
-		if usable && p.Version >= known.Version && (ok || len(q.advertisements) < cluster.MostHosts) {
+		// A copy that has passed through an earlier release lacks the newer fields.
+		isBetter := p.Version > known.Version || p.Version == known.Version && !known.NamesPolicies
+		if usable && isBetter && (ok || len(q.advertisements) < cluster.MostHosts) {
 			p.Name = cluster.Sanitize(p.Name)
 			q.advertisements[p.Host] = p
 		}

@@ -35,7 +35,8 @@ func someMessage() message {
 	p.Subnets = append(p.Subnets, netip.MustParsePrefix("fd00::/64"))
 	p.Ranges = []netip.Prefix{netip.MustParsePrefix("10.0.1.0/24"), netip.MustParsePrefix("fd00::/64")}
 	p.Spaces = []cluster.Space{"blue/x", "/"}
-	p.Policy = cluster.Policy{Set: 6, Text: "allow web -> db"}
+	p.Policy = cluster.Policy{Set: 6, Text: "allow web -> db", Released: true, Name: "shop_default", Project: "shop"}
+	p.NamesPolicies = true
 	return message{
 		From: "b", At: netip.AddrPortFrom(six, 7947), Query: 1, Hello: true, VNIs: []uint32{1, 16777215}, Answer: 3, Acks: []ack{{5, 6}},
 		Advertisements: []cluster.Report{

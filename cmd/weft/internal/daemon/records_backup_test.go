@@ -16,7 +16,7 @@ func TestBackupSelectsEachKindOfRecordOnce(t *testing.T) {
 		}},
 		"persistent": {keys.Persistent, []string{
 			"network/n", "antispoof/n", "onlink/n", "parent/n", "pooluser/n", "owndns/n", "router/n", "egress-switch/n",
-			"published/x", "kept-ports/x", "port-grants/x", "fixed-subnets/n", "network-name/n", "last-groups/x", "saved-policy/x",
+			"published/x", "kept-ports/x", "port-grants/x", "fixed-subnets/n", "last-groups/x", "policy/x",
 			"ipam/pool/x", "ipam/addr/x", "ipam/name/x", "ipam/kept/x", "ipam/tenant-kept/x", "ipam/pinned/x", "ipam/back",
 			"ipam/dhcp-static/x", "ipam/dhcp-mac/x", "ipam/dhcp-displaced/x", "ipam/dhcp-granted/x", "ipam/dhcp-clients/x",
 			"ipam/lease/x", "ipam/server/x", "ipam/server-static/x", "ipam/release/x", "vpn",

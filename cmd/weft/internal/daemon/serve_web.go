@@ -70,7 +70,7 @@ func (d *daemon) recordedConnections(ctx context.Context) ([]connections.Network
 	if err != nil {
 		return nil, err
 	}
-	return p.driver.Connections(ctx)
+	return p.driver.Recorder().Connections(ctx)
 }
 
 // refusedConnections returns how many attempts each network's policy has refused. Before recovery, there are none.
@@ -79,7 +79,7 @@ func (d *daemon) refusedConnections() map[string]uint64 {
 	if err != nil {
 		return nil
 	}
-	return p.driver.RefusedConnections()
+	return p.driver.Recorder().Refused()
 }
 
 // reports returns what the hosts of the cluster advertise.

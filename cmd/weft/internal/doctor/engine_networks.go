@@ -58,7 +58,7 @@ func checkNetworks(f Facts) (list []health.Finding) {
 			}
 			id := terminal.Short(n.ID)
 			x := health.NetworkUnknownToEngine.Of("network "+id, "docker network ls does not show it").
-				Doing("weft network forget %s, which deletes its addresses and its policy", id)
+				Doing("weft network forget %s, which deletes its addresses", id)
 			if swarm.IsNetwork(n.ID) { // A worker lists only the networks of its tasks.
 				x.Do = "unless a manager lists it: " + x.Do
 			} else if !alone {

@@ -1,58 +1,43 @@
 package doctor
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/swarm"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
-// checkPoliciesByCommand finds policies set with `weft policy set` that are not those of their networks' options.
+// checkPoliciesByCommand finds the policies of `weft policy set` that end with their networks. The plugin itself reports
+// those of Compose projects.
 func checkPoliciesByCommand(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
-			if !n.PolicyByCommand {
+			if !n.PolicyByCommand || n.PolicyOverridesCompose || n.Options[record.OptionPolicyName] != "" {
 				continue
 			}
 			rules, err := policy.Parse(p.Policies[n.ID])
 			inDocker := f.dockerNetwork(n.ID)
-			ofOptions, _ := record.PolicyOf(inDocker.Options) // A stored network may have rules that a new one is refused.
-			if err != nil || rules.Equal(ofOptions) {
+			ofOptions, _ := record.PolicyOfExisting(inDocker.Options) // The plugin has accepted them.
+			if err != nil || rules.Zero() || rules.Equal(ofOptions) { // Losing such a policy opens nothing.
 				continue
 			}
-			var x health.Finding
-			switch {
-			case ignoresNewOptions(n) && !ofOptions.Zero():
-				x = policyOverridden(inDocker, rules, ofOptions)
-			case rules.Zero(): // Losing this policy allows no more traffic.
-				continue
-			default:
-				x = health.PolicyTemporary.Of("network "+terminal.Short(n.ID), "it comes from `weft policy set`")
+			x := health.PolicyTemporary.Of("network "+terminal.Short(n.ID), "it comes from `weft policy set`").About(n.ID)
+			if swarm.IsNetwork(n.ID) {
 				x.Compose = compose.PolicyOptions(rules)
+			} else {
+				x.Do = remedy.NamePolicy(terminal.Short(n.ID), cmp.Or(n.PolicyStoredAs, "NAME"), inDocker.Labels.ComposeProject != "")
 			}
-			list = append(list, x.About(n.ID))
+			list = append(list, x)
 		}
 	}
 	return list
-}
-
-// ignoresNewOptions reports whether an overlay was created under a policy that had been set earlier. A swarm's network
-// does not count, because its nodes always create it with its original options.
-func ignoresNewOptions(n status.Network) bool {
-	return n.PolicyAdopted && n.Mode == record.ModeOverlay && !swarm.IsNetwork(n.ID)
-}
-
-func policyOverridden(n engine.Network, inEffect, ofOptions policy.Policy) health.Finding {
-	command := remedy.SetPolicy(n.Name, ofOptions.FileToReplace(inEffect))
-	x := health.PolicyOverridden.Of("network "+terminal.Short(n.ID), "")
-	return x.Doing("if the options are outdated, correct them and create the network again; otherwise, apply their policy on all hosts: %s", command)
 }
 
 // dockerNetwork returns the network with an ID as Docker shows it, or the zero value.

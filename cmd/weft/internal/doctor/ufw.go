@@ -88,7 +88,11 @@ func (f Facts) ufwFinding(n status.Network, rules policy.Policy, bypass, others 
 	if n.Mode == record.ModeOverlay {
 		x.Detail += "; the command applies on all hosts"
 	}
-	x.Compose = compose.PolicyOptions(closed)
+	if name := n.Options[record.OptionPolicyName]; name != "" {
+		x.Detail += "; afterwards, update your policy file from `weft policy show " + name + "`"
+	} else {
+		x.Compose = compose.PolicyOptions(closed)
+	}
 	return x.Doing("%s", remedy.SetPolicy(terminal.Short(n.ID), closed.String()))
 }
 

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/docker/go-plugins-helpers/ipam"
@@ -18,6 +17,7 @@ import (
 	"github.com/sirupsen/logrus"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/plugin"
@@ -42,16 +42,11 @@ type Trial struct {
 	Link              string // the interface to move into a namespace
 }
 
-// idSuffix marks the IDs of test endpoints. It is "weft test" in hex.
-const idSuffix = "776566742074657374"
-
 func newID() string {
-	id := make([]byte, 32-len(idSuffix)/2)
+	id := make([]byte, 32-len(record.TrialSuffix)/2)
 	_, _ = rand.Read(id) // crypto/rand.Read is documented never to fail
-	return hex.EncodeToString(id) + idSuffix
+	return hex.EncodeToString(id) + record.TrialSuffix
 }
-
-func isTrial(endpoint string) bool { return strings.HasSuffix(endpoint, idSuffix) }
 
 // Contact is an address that a test endpoint should ping.
 type Contact struct {
@@ -171,7 +166,7 @@ func (ts *Trials) end(ctx context.Context, endpoint string) error {
 	if h.Phase != hoststatus.Serving {
 		return fmt.Errorf("the plugin has just restarted; it removes the throw-away endpoint within %v", maxLifetime)
 	}
-	i := slices.IndexFunc(h.Endpoints, func(e status.Endpoint) bool { return e.ID == endpoint && isTrial(e.ID) })
+	i := slices.IndexFunc(h.Endpoints, func(e status.Endpoint) bool { return e.ID == endpoint && record.IsTrial(e.ID) })
 	if i < 0 {
 		return nil
 	}
@@ -203,7 +198,7 @@ func (ts *Trials) Recover(ctx context.Context) {
 		return
 	}
 	for _, e := range h.Endpoints {
-		if isTrial(e.ID) {
+		if record.IsTrial(e.ID) {
 			ts.expireLater(ctx, e.ID)
 		}
 	}

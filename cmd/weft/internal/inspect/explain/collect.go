@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
+	"github.com/weftnet/weft/driver/policy/connections"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -27,6 +28,8 @@ type Sources struct {
 	// Say prints a progress line while weft waits. It may be nil.
 	Say      func(line string)
 	Timeouts Timeouts
+	// Announce tells the plugins of a probe, so that it makes no rule, and returns the function that ends it. It may be nil.
+	Announce func(context.Context, connections.Probe) (end func())
 }
 
 // Timeouts override the default time limits. A zero field keeps its default.
@@ -40,6 +43,7 @@ type Timeouts struct {
 type collector struct {
 	Facts
 	say            func(string)
+	announce       func(context.Context, connections.Probe) (end func())
 	here, from, to *nettrace.Namespace // to is nil if the receiver is only an address
 	gateway        *nettrace.Namespace // the egress gateway's namespace, or nil if there is no gateway
 }
@@ -85,6 +89,7 @@ func newCollector(src Sources, q Question) *collector {
 	c := &collector{say: src.Say, Port: q.Port, UDP: q.UDP, behindPort: q.behindPort, Plugin: src.Plugin, Seen: map[Where][]nettrace.Seen{}}
 	c.lookedUp = q.resolved.IsValid()
 	c.timeouts = src.Timeouts
+	c.announce = src.Announce
 	c.policies = src.Policies
 	c.engineNetworks = src.Engine.Networks
 	for _, h := range src.Hosts {

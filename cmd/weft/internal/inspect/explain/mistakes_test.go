@@ -63,14 +63,14 @@ func TestHostWithoutAddressIsNotBlamedOnAVPN(t *testing.T) {
 
 func TestPolicyAdviceHasTheNarrowestRule(t *testing.T) {
 	for want, change := range map[string]func(*Facts){
-		"weft policy show blue; unless a deny rule decides, add `web -> db tcp 80`": func(*Facts) {},
+		"unless a deny rule decides, add the line `allow web -> db tcp 80`": func(*Facts) {},
 
-		"`web -> db icmp`":          func(f *Facts) { f.Port = 0 },
-		"`host -> db tcp 80`":       func(f *Facts) { f.From = Side{Kind: ThisHost} },
-		"`web -> 192.0.2.9 tcp 80`": func(f *Facts) { f.To = Side{Kind: Address, Addr: far} },
-		"has lost its group web":    func(f *Facts) { f.Endpoints[0].Groups, f.Endpoints[0].FormerGroups = nil, []string{"web"} },
-		"* is every container":      func(f *Facts) { f.Endpoints[0].Groups = nil },
-		"`192.0.2.9 -> db tcp 80`": func(f *Facts) {
+		"`allow web -> db icmp`":          func(f *Facts) { f.Port = 0 },
+		"`allow host -> db tcp 80`":       func(f *Facts) { f.From = Side{Kind: ThisHost} },
+		"`allow web -> 192.0.2.9 tcp 80`": func(f *Facts) { f.To = Side{Kind: Address, Addr: far} },
+		"has lost its group web":          func(f *Facts) { f.Endpoints[0].Groups, f.Endpoints[0].FormerGroups = nil, []string{"web"} },
+		"* is every container":            func(f *Facts) { f.Endpoints[0].Groups = nil },
+		"`allow 192.0.2.9 -> db tcp 80`": func(f *Facts) {
 			f.From, f.To, f.Port = Side{Kind: Address, Addr: far}, Side{Kind: ThisHost, Addr: far.Next()}, 8080
 		},
 	} {
@@ -118,9 +118,9 @@ func TestPublishedPortIsNotPublishedAgain(t *testing.T) {
 	wantText(t, Explain(f).Do, "use the published port, 127.0.0.1:32768; or, to let all")
 }
 
-func TestPolicyAdviceHasACommandOnlyIfOneMoreRuleOpensThePath(t *testing.T) {
+func TestPolicyAdviceIsSureOnlyIfOneMoreRuleOpensThePath(t *testing.T) {
 	for rules, want := range map[string]string{
-		"policy=closed\nallow db -> web": "'allow db -> web' 'allow web -> db tcp 80' | weft policy set blue -",
+		"policy=closed\nallow db -> web": "; add the line `allow web -> db tcp 80` to the policy file, and run `weft policy set blue FILE`",
 		"deny web -> db":                 "a deny rule decides, and no allow rule overrides it",
 		"policy=open":                    "unless a deny rule decides",
 	} {

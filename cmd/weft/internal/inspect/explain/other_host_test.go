@@ -52,13 +52,13 @@ func TestSilentContainerOfAnotherHostIsExplainedByPolicyOrTunnel(t *testing.T) {
 	}{
 		"no rule": {
 			"policy=closed", nil, Policy, "db is on host h2, and the policy of network blue does not allow it (policy=closed)",
-			"'allow web -> db tcp 6379' | weft policy set blue -",
+			"; add the line `allow web -> db tcp 6379` to the policy file",
 		},
 		"a deny rule":          {"deny web -> backup", nil, Policy, "(deny web -> backup)", "narrow that rule"},
 		"another policy there": {allowed, closedThere, Policy, "(policy=closed on h2)", "both must allow `web -> db tcp 6379`"},
 		"no group there":       {allowed, groupsThere(), Policy, "(policy=closed)", "give db the endpoint option group=db; or"},
 		"a lost group there":   {allowed, groupsThere("_db"), Policy, "(policy=closed)", "has lost its group db"},
-		"a keyword as a group": {allowed, groupsThere("any"), Policy, "(policy=closed)", "`web -> * tcp 6379`"},
+		"a keyword as a group": {allowed, groupsThere("any"), Policy, "(policy=closed)", "`allow web -> * tcp 6379`"},
 		"the tunnel":           {allowed, blocked("h2", "none"), health.HostRefused, "the tunnel to host h2, which has db, is blocked", "open UDP port 4793"},
 		"another tunnel":       {allowed, blocked("h2", "wireguard"), NoAnswerElsewhere, "no answer came back", "db is on host h2"},
 		"another host":         {allowed, blocked("h3", "none"), NoAnswerElsewhere, "no answer came back", "db is on host h2"},
@@ -81,7 +81,7 @@ func TestLiveRequestIsJudgedByPolicyOfAnotherHost(t *testing.T) {
 		t.Errorf("an allowed request: %s", a.Why)
 	}
 	a, dropped := explainRemoteDrop(f, nettrace.Connection{Proto: "udp", Port: 53})
-	if !dropped || a.To != "db:53/udp" || !strings.Contains(a.Do, "`web -> db udp 53`") {
+	if !dropped || a.To != "db:53/udp" || !strings.Contains(a.Do, "`allow web -> db udp 53`") {
 		t.Errorf("a refused request: %t, %+v", dropped, a)
 	}
 }
@@ -91,7 +91,7 @@ func TestContainersWithoutGroupsAreAdvisedARuleForThemAlone(t *testing.T) {
 	f.From.alias = "worker"
 	f.Endpoints[0].Groups, f.policies[0].Members[0].Groups, f.policies[0].Members[1].Groups = nil, nil, nil
 	wantText(t, Explain(f).Do, "; give a the endpoint option group=worker and db the endpoint option group=db, "+
-		"and add `worker -> db tcp 6379` to the allow rules; or to add `* -> * tcp 6379`")
+		"and add the line `allow worker -> db tcp 6379`; or add the line `allow * -> * tcp 6379`")
 }
 
 func TestSenderOfAnotherHostIsFoundByName(t *testing.T) {

@@ -109,6 +109,7 @@ func (c *collector) layer(ctx context.Context, name string, at *nettrace.Namespa
 	l := Layer{Name: name, From: from, To: to}
 	step := progress.Begin(ctx, "probing %s", to)
 	defer step.End()
+	defer c.announceProbe(ctx, at, b)()
 	for i := range count {
 		step.Update("[%d/%d] probing %s from %s", i+1, count, to, from)
 		port, err := at.Port()

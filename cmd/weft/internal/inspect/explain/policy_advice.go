@@ -10,10 +10,8 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
-	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/datapath"
-	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/terminal"
 )
 
@@ -73,34 +71,32 @@ func (w *pathCheck) allowRuleAdvice(network string, receiver Side, port uint16) 
 		ports = fmt.Sprintf("%s %d", w.proto(), port)
 	}
 	rule := fmt.Sprintf("%s -> %s %s", from, to, ports)
-	advice := "for all rules: weft policy show " + network + "; "
+	advice := "`weft policy show " + network + "` prints the policy as a file; "
 	present, question := w.policyOf(n), w.policyQuestion(receiver, port)
 	verdict, _ := matrix.Ask([]matrix.Network{present}, question) // After an error, there is no command either.
 	if strings.HasPrefix(verdict.By, "deny ") {
-		return advice + "a deny rule decides, and no allow rule overrides it; narrow that rule (Compose: `deny:`; docs/policy.md)"
+		return advice + "a deny rule decides, and no allow rule overrides it; narrow that rule, " + applyAdvice(network)
 	}
 	ungrouped := from == everyContainer || to == everyContainer
 	if ungrouped {
 		client, server := ruleSide{w.From, from}, ruleSide{receiver, to}
 		advice += newGroupsAdvice(present, client, server, ports, question) + "; or "
 	}
-	switch command := allowCommand(present, rule, question); {
+	switch {
 	case len(present.OtherPolicies) > 0:
 		advice += "the hosts have different policies, and both must allow `" + rule + "`; to make them agree, follow `weft doctor`"
-	case command == "" || verdict.Allowed || from == remoteGroup || to == remoteGroup:
-		advice += "unless a deny rule decides, add `" + rule + "` to the network's allow rules (Compose: `allow:`; docs/policy.md)"
+	case !opensOnly(present, rule, question) || verdict.Allowed || from == remoteGroup || to == remoteGroup:
+		advice += "unless a deny rule decides, add the line `allow " + rule + "` to the policy file (docs/policy.md), " + applyAdvice(network)
 	default:
-		where := ""
-		if n.Mode == record.ModeOverlay {
-			where = " on all hosts"
-		}
-		advice += "to add `" + rule + "` to its allow rules" + where + " (Compose: `allow:`), and keep the others: " + command
+		advice += "add the line `allow " + rule + "` to the policy file, " + applyAdvice(network)
 	}
 	if ungrouped {
 		advice += "; * is every container of the network"
 	}
 	return advice
 }
+
+func applyAdvice(network string) string { return "and run `weft policy set " + network + " FILE`" }
 
 // ruleSide is a sender or a receiver with its word in a rule.
 type ruleSide struct {
@@ -130,7 +126,7 @@ func newGroupsAdvice(n matrix.Network, client, server ruleSide, ports string, qu
 	if verdict, _ := matrix.Ask([]matrix.Network{n}, question); verdict.Allowed {
 		return advice
 	}
-	return fmt.Sprintf("%s, and add `%s -> %s %s` to the allow rules", advice, client.word, server.word, ports)
+	return fmt.Sprintf("%s, and add the line `allow %s -> %s %s`", advice, client.word, server.word, ports)
 }
 
 // isGroup reports whether a rule takes a word for one group.
@@ -159,22 +155,19 @@ func (f *Facts) lostGroupAdvice(n status.Network, receiver Side) (advice string,
 	return "", false
 }
 
-// allowCommand returns the command that sets the present policy of a network with one more allow rule. It returns ""
-// unless that rule opens the path, and changes nothing else.
-func allowCommand(n matrix.Network, rule string, question matrix.Question) string {
+// opensOnly reports whether one more allow rule opens the path, and changes nothing else in the policy of a network.
+func opensOnly(n matrix.Network, rule string, question matrix.Question) bool {
 	before, err := policy.Parse(n.Policy)
 	if err != nil {
-		return ""
+		return false
 	}
 	after, err := policy.Parse(n.Policy + "\nallow " + rule)
 	if err != nil || after.Leaving() != before.Leaving() {
-		return ""
+		return false
 	}
 	n.Policy = after.String()
-	if verdict, err := matrix.Ask([]matrix.Network{n}, question); err != nil || !verdict.Allowed {
-		return ""
-	}
-	return remedy.SetPolicy(n.Title(), n.Policy)
+	verdict, err := matrix.Ask([]matrix.Network{n}, question)
+	return err == nil && verdict.Allowed
 }
 
 // policyQuestion returns the path from the sender to a port as a question of weft policy test.

@@ -4,9 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/driver/policy/connections"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/allowlist"
 	"github.com/weftnet/weft/internal/progress"
 )
@@ -42,6 +46,7 @@ func (c *collector) probe(ctx context.Context) error {
 	}
 	b.Translated = b.Translated || c.redirected()
 	c.Probe = b
+	defer c.announceProbe(ctx, c.from, b)()
 	tracers := c.trace(b)
 	defer closeAll(tracers)
 	limited, stop := context.WithTimeout(ctx, cmp.Or(c.timeouts.Probe, wait))
@@ -73,6 +78,23 @@ func (c *collector) probe(ctx context.Context) error {
 			err, ended = <-done, true
 		}
 	}
+}
+
+// announceProbe tells the recording of a probe from a namespace, until the result is called.
+func (c *collector) announceProbe(ctx context.Context, from *nettrace.Namespace, b nettrace.Probe) (end func()) {
+	if c.announce == nil {
+		return func() {}
+	}
+	p := connections.Probe{From: b.From, To: b.To, Port: b.At}
+	_ = p.Protocol.UnmarshalText([]byte(b.Proto)) // Probes have only protocols that it knows.
+	if from.Same(c.here) {
+		p.From = netip.Addr{}
+	}
+	isService := slices.ContainsFunc(c.Networks, func(n status.Network) bool { return slices.Contains(n.Services, b.To) })
+	if isService || c.To.Kind == ThisHost && b.To == c.To.Addr {
+		p.To, p.Port = netip.Addr{}, 0
+	}
+	return c.announce(ctx, p)
 }
 
 // readTraces adds what the tracers saw since the last call.

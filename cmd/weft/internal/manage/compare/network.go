@@ -75,7 +75,7 @@ func (n Network) Egress() string {
 
 // HasPolicy reports whether the options give the network a policy.
 func (n Network) HasPolicy() bool {
-	return slices.ContainsFunc(optionspec.NetworkOptions, func(o optionspec.NetworkOption) bool {
+	return n.Options["policy_name"] != "" || slices.ContainsFunc(optionspec.NetworkOptions, func(o optionspec.NetworkOption) bool {
 		return o.Update == optionspec.ByPolicySet && !slices.Contains([]string{"", "open", "any"}, input.Keyword(n.Options[o.Name]))
 	})
 }

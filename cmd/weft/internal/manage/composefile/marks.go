@@ -13,6 +13,7 @@ const (
 	Migrate Author = "weft migrate"
 	Pin     Author = "weft address pin"
 	Groups  Author = "weft policy groups"
+	Init    Author = "weft policy init"
 )
 
 // mark is the format of a comment that ends a written line. The author fills it in.
@@ -49,7 +50,7 @@ func (l line) cutMark(a Author) (code string, m mark, saved string) {
 // has reports whether a line has a mark of the document's author, and no other author has changed it since.
 func (d *document) has(i int, m mark) bool {
 	code, found, _ := d.lines[i].cutMark(d.author)
-	for _, other := range []Author{Migrate, Pin, Groups} {
+	for _, other := range []Author{Migrate, Pin, Groups, Init} {
 		if shorter, _, _ := d.lines[i].cutMark(other); len(shorter) < len(code) {
 			return false
 		}

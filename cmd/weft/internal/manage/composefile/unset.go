@@ -26,3 +26,17 @@ func Unset(text string, settings []Setting) (string, error) {
 	}
 	return d.String(), nil
 }
+
+// Delete returns a text without the entry at a path, with all lines of its value. It changes nothing if that entry is
+// inherited, or not in block style.
+func Delete(text string, path []any) (string, error) {
+	d := split(text)
+	root, err := d.parse()
+	if err != nil {
+		return "", err
+	}
+	if at, rest := descend(root, path); len(rest) == 0 {
+		d.lines = slices.Delete(d.lines, at.line, d.afterIndented(at.line+1, at.indent))
+	}
+	return d.String(), nil
+}

@@ -45,6 +45,8 @@ type Command struct {
 	Survey   func(ctx context.Context, vni uint32) (cluster.Survey, error)
 	// Policies asks the plugin for the policies in effect.
 	Policies func(ctx context.Context) ([]matrix.Network, error)
+	// StoredPolicies asks it for the policies that it keeps by name.
+	StoredPolicies func(ctx context.Context) ([]status.StoredPolicy, error)
 	// NetworkID asks the engine for the ID of a network that the command has created.
 	NetworkID func(ctx context.Context, name string) (string, error)
 	// SwapsAddresses means that the engine does not say which container an address is for.
@@ -82,6 +84,9 @@ func (c Command) createOrConfirm(ctx context.Context, r Request) error {
 			return c.confirm(ctx, r, existing)
 		}
 	}
+	if err := c.checkPredecessor(ctx, r); err != nil {
+		return err
+	}
 	switch {
 	case r.lan:
 		return c.createLAN(ctx, r)
@@ -96,7 +101,6 @@ func (c Command) createOrConfirm(ctx context.Context, r Request) error {
 		_, err := fmt.Fprintf(c.Runner.Out, "Created %s, an overlay network for the swarm's services: see docs/swarm.md.\n", r.given.name)
 		return err
 	}
-	c.warnOfOtherPolicy(ctx, r)
 	return c.report(r.given, fmt.Sprintf("Created %s, a bridge network on this host.", r.given.name))
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/dhcp"
@@ -36,7 +37,8 @@ func testCommand() Command {
 		return hostinfo.Gateway{Link: name, Router: netip.MustParseAddr(router)}
 	}
 	return Command{
-		Driver: "weft:latest",
+		Driver:         "weft:latest",
+		StoredPolicies: func(context.Context) ([]status.StoredPolicy, error) { return nil, nil },
 		Host: hostinfo.Topology{
 			Links: []hostinfo.Link{
 				link("wg0", "wireguard", "10.9.0.2/24"), link("tap0", "tuntap", "10.8.0.2/24"), link("docker0", "bridge", "172.17.0.1/16"),

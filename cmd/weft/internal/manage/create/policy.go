@@ -9,6 +9,7 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/remedy"
 )
@@ -48,8 +49,26 @@ func (c Command) comparePolicy(ctx context.Context, r Request, existing engine.N
 	return r, c.setPolicyCommand(existing.Name, n, asked), nil
 }
 
+// checkPredecessor refuses a network that would lack the policy which `weft policy set` gave the last one of its name.
+func (c Command) checkPredecessor(ctx context.Context, r Request) error {
+	if r.lan || c.ForSwarm || r.given.options[record.OptionPolicyName] != "" {
+		return nil
+	}
+	list, _ := c.StoredPolicies(ctx) // Only root may ask.
+	at := slices.IndexFunc(list, func(s status.StoredPolicy) bool { return s.Name == r.given.name })
+	if at < 0 || slices.ContainsFunc(c.Networks, func(n engine.Network) bool { return n.ID == list[at].Network }) {
+		return nil
+	}
+	asked, _ := record.PolicyOf(r.given.options) // The plugin reports wrong options.
+	if stored, err := policy.Parse(list[at].Policy); err == nil && (stored.Zero() || stored.Equal(asked)) {
+		return nil
+	}
+	return fmt.Errorf("network %s: `weft policy set` has stored a policy under this name; to keep it, write -o policy_name=%[1]s "+
+		"in place of any rules; to drop it, which opens what it closed, run `%sweft policy forget %[1]s`", r.given.name, c.Sudo)
+}
+
 // warnOfOtherPolicy warns if a network that the command has created got a policy of `weft policy set` instead of the
-// requested one: from another host, or from a removed network.
+// requested one, from another host.
 func (c Command) warnOfOtherPolicy(ctx context.Context, r Request) {
 	asked, err := record.PolicyOf(r.given.options)
 	if err != nil || !r.hasPolicy() {

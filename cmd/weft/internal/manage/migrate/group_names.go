@@ -27,11 +27,7 @@ func (g serviceGroup) setting() composefile.Setting {
 func (p *Plan) chooseGroups(present compare.Networks) (groups []serviceGroup, err error) {
 	usable := 0
 	for _, key := range sortedKeys(p.config.Networks) {
-		name, declared := p.config.networkName(key), p.config.Networks[key]
-		n := compare.Network{Driver: declared.driver(), Options: declared.Options}
-		if declared.external() {
-			n = present[name]
-		}
+		name, n := p.config.networkName(key), p.definitionOf(key, present)
 		if reason := p.whyNoGroups(n); reason != "" {
 			p.notef("The network %s gets no groups: %s.", name, reason)
 			continue
@@ -48,6 +44,15 @@ func (p *Plan) chooseGroups(present compare.Networks) (groups []serviceGroup, er
 			p.config.Name, p.options.Driver, p.options.migrateCommand("--in-place"))
 	}
 	return groups, nil
+}
+
+// definitionOf returns the driver and the options of one of the project's networks. present has the engine's networks.
+func (p *Plan) definitionOf(key string, present compare.Networks) compare.Network {
+	declared := p.config.Networks[key]
+	if declared.external() {
+		return present[p.config.networkName(key)]
+	}
+	return compare.Network{Driver: declared.driver(), Options: declared.Options}
 }
 
 // whyNoGroups says why a network cannot have a policy, or returns "".

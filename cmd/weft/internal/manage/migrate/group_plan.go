@@ -10,25 +10,30 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
+	composetext "github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/internal/progress"
 )
 
-// GroupPlan writes a policy group for each service into the files of a project. It changes no container.
+// GroupPlan writes a policy group for each service into the files of a project, and may name the policies of its
+// networks. It changes no container.
 type GroupPlan struct {
-	plan   *Plan
-	groups []serviceGroup
+	plan     *Plan
+	policies Policies // nil unless the networks get names
+	groups   []serviceGroup
+	names    []namedNetwork
 }
 
-// NewGroupPlan reads a project. It changes nothing, but locks the project until [GroupPlan.Close].
-func NewGroupPlan(ctx context.Context, o Options) (*GroupPlan, error) {
+// NewGroupPlan reads a project. It changes nothing, but locks the project until [GroupPlan.Close]. Without
+// policies, the plan has only groups.
+func NewGroupPlan(ctx context.Context, o Options, policies Policies) (*GroupPlan, error) {
 	defer progress.Begin(ctx, "reading the project").End()
 	files, err := findFiles(o)
 	if err != nil {
 		return nil, err
 	}
-	g := &GroupPlan{plan: &Plan{options: o, files: files}}
+	g := &GroupPlan{plan: &Plan{options: o, files: files}, policies: policies}
 	if err := g.plan.lock(); err != nil {
 		return nil, err
 	}
@@ -58,8 +63,16 @@ func (g *GroupPlan) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if g.groups, err = p.chooseGroups(networks); err != nil || len(g.groups) == 0 {
+	if g.groups, err = p.chooseGroups(networks); err != nil {
 		return err
+	}
+	if g.policies != nil {
+		if g.names, err = p.chooseNames(ctx, networks, g.policies); err != nil {
+			return err
+		}
+	}
+	if !g.Edits() {
+		return nil
 	}
 	if err := g.planEdits(); err != nil {
 		return g.byHand(err)
@@ -87,21 +100,58 @@ func (g *GroupPlan) planEdits() error {
 		i := p.fileForEndpoint(s.Path)
 		shares[i] = append(shares[i], s)
 	}
-	return p.planShares(composefile.Groups, shares)
+	if g.policies == nil {
+		return p.planShares(composefile.Groups, shares)
+	}
+	for _, n := range g.names {
+		for _, s := range n.settings(n.value) {
+			for _, i := range p.filesFor(s.Path) {
+				shares[i] = append(shares[i], s)
+			}
+		}
+	}
+	if err := p.planShares(composefile.Init, shares); err != nil {
+		return err
+	}
+	return g.deleteMovedOptions()
 }
 
-// checkEdits has Compose confirm that the edits add the groups, and change nothing else.
+func (g *GroupPlan) deleteMovedOptions() (err error) {
+	for i := range g.plan.userFiles {
+		f := &g.plan.userFiles[i]
+		for _, n := range g.names {
+			for _, option := range n.moved {
+				if f.planned, err = composefile.Delete(f.planned, n.option(option)); err != nil {
+					return fmt.Errorf("%s: %w", f.path, err)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// checkEdits has Compose confirm that the edits add the groups and names, move the rules out, and change nothing else.
 func (g *GroupPlan) checkEdits(ctx context.Context) error {
 	p := g.plan
 	text, _, err := p.compose.withFiles(p.files.base).configCommand().outputs(ctx)
 	if err != nil {
 		return err
 	}
-	var before any
+	var before map[string]any
 	if err := yaml.Unmarshal(text, &before); err != nil {
 		return err
 	}
-	return p.checkPlanned(ctx, before, g.settings())
+	settings := g.settings()
+	networks, _ := before["networks"].(map[string]any)
+	for _, n := range g.names {
+		settings = append(settings, n.settings(n.name)...)
+		definition, _ := networks[n.key].(map[string]any)
+		options, _ := definition["driver_opts"].(map[string]any)
+		for _, option := range n.moved {
+			delete(options, option)
+		}
+	}
+	return p.checkPlanned(ctx, before, settings)
 }
 
 // byHand returns an error with the lines that the user can paste instead.
@@ -116,6 +166,13 @@ func (g *GroupPlan) byHand(cause error) error {
 			lines = append(lines, "          "+group.key+":", "            driver_opts:", fmt.Sprintf("              group: %q", group.value))
 		}
 	}
+	for _, n := range g.names {
+		lines = append(lines, "Give the network "+n.key+" these driver_opts, in place of policy, egress_policy, allow and deny:")
+		for _, s := range n.settings(n.value) {
+			lines = append(lines, fmt.Sprintf("      %s: %s", s.Path[len(s.Path)-1], s.Value))
+		}
+		lines = append(lines, fmt.Sprintf("Then store its policy: %sweft policy show %s | %[1]sweft policy set --create %[2]s -", g.plan.options.Sudo, n.name))
+	}
 	err := fmt.Errorf("project %s cannot be edited safely: %w; paste the lines above, and recreate the containers", g.plan.config.Name, cause)
 	return LayoutError{err, lines}
 }
@@ -127,6 +184,9 @@ func (g *GroupPlan) noteSharedFiles() {
 	shared := p.projectsWithSameFiles()
 	for _, project := range sortedKeys(shared) {
 		p.notef("Warning: the project %s reads %s too, and gets the same groups. On a network that both use, it gets the same rights.", project, shared[project])
+		if len(g.names) > 0 {
+			p.notef("Warning: the next `up` of %s fails until its networks have stored policies too; see `weft policy set --help`.", project)
+		}
 	}
 }
 
@@ -143,8 +203,8 @@ func (g *GroupPlan) noteRulesWithServices() {
 	}
 }
 
-// Edits reports whether a service gets a group.
-func (g *GroupPlan) Edits() bool { return len(g.groups) > 0 }
+// Edits reports whether a service gets a group, or a network a name.
+func (g *GroupPlan) Edits() bool { return len(g.groups) > 0 || len(g.names) > 0 }
 
 // Describe returns the lines that the user reads before agreeing.
 func (g *GroupPlan) Describe() []string {
@@ -152,11 +212,18 @@ func (g *GroupPlan) Describe() []string {
 	if !g.Edits() {
 		return append(slices.Clone(p.notes), "Each service has a group in the project's files already.")
 	}
-	return append(p.describeEdits(), p.notes...)
+	lines := p.describeEdits()
+	for _, n := range g.names {
+		lines = append(lines, n.describe()...)
+	}
+	return append(lines, p.notes...)
 }
 
 // Steps returns the steps that edit the files.
 func (g *GroupPlan) Steps() (list []steps.Step) {
+	for _, n := range g.names {
+		list = append(list, n.steps(g.plan.userFiles[0].path)...)
+	}
 	for _, f := range g.plan.userFiles {
 		if f.changes() {
 			edit := replaceText("# edit ", f.path, f.text, f.planned)
@@ -166,7 +233,19 @@ func (g *GroupPlan) Steps() (list []steps.Step) {
 	return list
 }
 
-// ApplyCommand returns the command that gives the containers their groups.
-func (g *GroupPlan) ApplyCommand() string {
-	return g.plan.composeCommand("up", "-d", "--force-recreate")
+// Next returns what is left to do after the edits.
+func (g *GroupPlan) Next() []string {
+	p := g.plan
+	recreate := p.composeCommand("up", "-d", "--force-recreate")
+	if len(g.names) == 0 {
+		return []string{"Containers get their groups when they are recreated: " + recreate}
+	}
+	if !composetext.RecreatesNetworks(p.compose.version) {
+		recreate = p.composeCommand("down") + " && " + p.composeCommand("up", "-d")
+	}
+	lines := []string{"Recreate the containers once, which deletes their files outside of volumes: " + recreate}
+	for _, n := range g.names {
+		lines = append(lines, "After that, this applies an edited policy without a restart: "+p.options.Sudo+steps.Line("weft policy set", n.name, n.file))
+	}
+	return lines
 }

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/composefile"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/driver/policy"
 )
 
 // groupsOf returns the groups that the services of the project shop get, and the notes.
@@ -153,5 +155,50 @@ func TestRulesThatNameAServiceInPlaceOfItsGroupAreNoted(t *testing.T) {
 	g.noteRulesWithServices()
 	if got := strings.Join(g.plan.notes, "\n"); !strings.Contains(got, "write shop_db there") {
 		t.Errorf("got %q", got)
+	}
+}
+
+// runningPolicy is a [Policies] whose networks all have one policy, or that of the file if it is "".
+type runningPolicy string
+
+func (text runningPolicy) InEffect(_ context.Context, _ string, _ uint32, ofFile policy.Policy) (KeptPolicy, error) {
+	if text == "" {
+		return KeptPolicy{Policy: ofFile}, nil
+	}
+	p, err := policy.Parse(string(text))
+	return KeptPolicy{Policy: p}, err
+}
+
+func TestRulesMoveIntoPolicyFile(t *testing.T) {
+	const (
+		service = "services:\n  web:\n    networks:\n      default:\n        driver_opts: {group: web}\n"
+		before  = service + "networks:\n  default:\n    driver: weft\n    driver_opts:\n      mode: overlay\n      policy: closed\n" +
+			"      allow: |\n        # the shop\n        lan -> web tcp 80 # clients\n\n        web -> db\n      dns: \"true\" # names\n"
+		after = service + "networks:\n  default:\n    driver: weft\n    driver_opts:\n      mode: overlay\n      dns: \"true\" # names\n" +
+			"      policy_name: ${COMPOSE_PROJECT_NAME}_default # added by weft policy init\n      egress: driver # added by weft policy init\n"
+		heading = "# To apply a change: sudo weft policy set shop_default shop_default.policy\n"
+		own     = "policy=closed\n# the shop\nallow lan -> web tcp 80 # clients\n\nallow web -> db\n"
+	)
+	for inEffect, want := range map[runningPolicy]string{
+		"": own,
+		"deny a -> b": "policy=open\ndeny a -> b\n\n# The Compose file had these lines, which were not in effect:\n" +
+			"# policy=closed\n# # the shop\n# allow lan -> web tcp 80 # clients\n# \n# allow web -> db\n",
+	} {
+		enterProject(t, texts{"compose.yaml": before})
+		g := planGroups(t, "name: shop\n"+before)
+		names, err := g.plan.chooseNames(t.Context(), nil, inEffect)
+		g.policies, g.names = inEffect, names
+		if err := errors.Join(err, g.planEdits(), steps.Runner{Out: io.Discard}.Run(t.Context(), g.Steps()...)); err != nil {
+			t.Fatal(err)
+		}
+		for name, want := range (texts{"compose.yaml": after, "shop_default.policy": heading + want}) {
+			got, _ := readFile(name) // A missing file differs too.
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("%s (-want +got):\n%s", name, diff)
+			}
+		}
+		if _, err := g.plan.chooseNames(t.Context(), nil, runningPolicy("deny c -> d")); err == nil || !strings.Contains(err.Error(), "rename it") {
+			t.Errorf("a policy file with other rules: %v", err)
+		}
 	}
 }

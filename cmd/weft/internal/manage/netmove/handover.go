@@ -95,6 +95,8 @@ func (p *Plan) saveState(ctx context.Context) error {
 	maps.DeleteFunc(untyped, func(key, _ string) bool { return p.move.Changes.hasAny(key) })
 	handover.SetOptions(p.move.From.Options, x.Overrides)
 	handover.SetOptions(p.move.To.Options, untyped)
+	p.move.From.dropRulesIfNamed()
+	p.move.To.dropRulesIfNamed()
 	return p.saveJournal()
 }
 

@@ -82,6 +82,13 @@ func (n network) hostHasGateway() bool {
 	return dns || n.Options["names"] != "" || n.compared().Egress() == "driver"
 }
 
+// dropRulesIfNamed removes the options of a policy from a network that names one.
+func (n network) dropRulesIfNamed() {
+	if n.Options[record.OptionPolicyName] != "" {
+		maps.DeleteFunc(n.Options, func(key, _ string) bool { return record.IsPolicyOption(key) })
+	}
+}
+
 // noteEffects tells what follows from the changes for the containers.
 func (p *Plan) noteEffects(n status.Network) {
 	if egress := p.move.To.compared().Egress(); len(n.SavedPorts) > 0 && (egress == "engine" || egress == "none") {
@@ -108,6 +115,7 @@ func (p *Plan) applyChanges() error {
 		return fmt.Errorf("network %s: %w; for that, remove the network, and create it again", from.Name, misreads[0])
 	}
 	p.move.To = p.move.Changes.apply(from)
+	p.move.To.dropRulesIfNamed()
 	if len(p.move.Handover.HostAddrs) > 0 && p.move.To.hostHasGateway() {
 		return fmt.Errorf("network %s: with dns=true or egress=driver, the host has only the gateway's address; first type: %s",
 			from.Name, p.options.Sudo+steps.Line("weft expose", from.Name, "--remove"))

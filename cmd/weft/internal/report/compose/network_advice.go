@@ -73,11 +73,14 @@ const saveFilesExcept = "save what you need (recreating deletes the containers' 
 // RecreateAdvice says how to apply a change of a network. It avoids down, which detaches anonymous
 // volumes, if Compose is known to replace a changed network by itself.
 func RecreateAdvice(version string) string {
-	if dockerversion.Parse(version).AtLeast(2, 40, 0) {
+	if RecreatesNetworks(version) {
 		return SaveFiles + ", then run docker compose up -d --force-recreate"
 	}
 	return fmt.Sprintf("%snamed volumes), then run %s down && %[2]s up -d", saveFilesExcept, Program(version))
 }
+
+// RecreatesNetworks reports whether `up --force-recreate` of a version of Compose applies a network's changed options.
+func RecreatesNetworks(version string) bool { return dockerversion.Parse(version).AtLeast(2, 40, 0) }
 
 // Program returns the command of a version of Compose.
 func Program(version string) string {

@@ -109,9 +109,9 @@ func clusterKinds() map[Code]Kind {
 			Do:      "weft policy set NETWORK FILE",
 		},
 		PolicyOverridden: {
-			Severity: Warning, Title: "an overlay was created with another policy than the one that `weft policy set` had given it",
-			Follows: "the policy of its options has no effect while any host has the network",
-			Do:      "weft policy set NETWORK FILE",
+			Severity: Warning, Title: "a policy of `weft policy set` overrides that of a Compose file",
+			Follows: "the file's rules have no effect, and `docker compose up` stops after a `down`",
+			Do:      "weft policy init",
 		},
 		HostIndirect: {
 			Severity: Warning, Title: "a host answers only through others or by TCP",

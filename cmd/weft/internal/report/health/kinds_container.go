@@ -103,16 +103,14 @@ func containerKinds() map[Code]Kind {
 			Do:      "create it again with the endpoint option group=NAME; to leave the groups and their deny rules, name another, such as group=none",
 		},
 		PolicyLost: {
-			Severity: Warning, Title: "the policy from `weft policy set` was lost when an earlier network with this name or subnet was removed",
-			Follows: "only the network's options decide what passes; containers that ran under the policy may be refused, " +
-				"and their ports of `weft publish` stay closed",
-			Do: "weft policy set NETWORK FILE",
+			Severity: Warning, Title: "a network was removed with a policy of `weft policy set` that its options did not name",
+			Follows: "if the network comes back without that policy, its containers do not start",
+			Do:      "weft policy forget NETWORK",
 		},
 		PolicyTemporary: {
 			Severity: Note, Title: "a policy is not in its network's options",
-			Follows: "when the network is removed and created again, the policy returns only if it opens nothing and weft recognizes the network; " +
-				"an overlay keeps the policy while any host has the network",
-			Do: "write the policy into the network's options",
+			Follows: "the network does not get the policy back if it is removed and created again",
+			Do:      "write the policy into the network's options",
 		},
 		EgressGatewayBypassed: {
 			Severity: Error, Title: "a container can bypass its egress gateway", From: []Code{EgressGatewayMissing},

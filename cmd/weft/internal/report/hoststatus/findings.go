@@ -69,14 +69,6 @@ func (d Host) Findings() []health.Finding {
 		if n.EgressGatewayMissing {
 			add(egressGatewayMissing(n))
 		}
-		if f, ok := d.networkPolicyLost(n); ok {
-			add(f)
-		}
-	}
-	for _, k := range d.RemovedNetworkPorts {
-		if f, ok := d.policyLost(k); ok {
-			add(f)
-		}
 	}
 	for _, e := range d.Endpoints {
 		if e.State == "lost" {
@@ -95,6 +87,7 @@ func (d Host) Findings() []health.Finding {
 	for _, p := range d.Pools {
 		list = append(list, poolFindings(p)...)
 	}
+	list = append(list, d.policyFindings()...)
 	list = append(list, d.waitingPorts()...)
 	list = append(list, d.closedPorts()...)
 	list = append(list, d.missingGroups()...)

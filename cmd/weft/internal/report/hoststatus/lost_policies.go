@@ -2,44 +2,54 @@ package hoststatus
 
 import (
 	"slices"
+	"time"
 
+	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
-	"github.com/weftnet/weft/internal/terminal"
+	"github.com/weftnet/weft/internal/remedy"
 )
 
-// MatchLostPolicies assigns the policies of removed networks to the networks with the same names. The plugin can only
-// match them by subnet, which another project may have taken. names has Docker's networks by ID.
+// MatchLostPolicies assigns the waiting policies to the networks that have their names, and lack them. names has Docker's
+// networks by ID.
 func (d *Host) MatchLostPolicies(names map[string]string) {
 	d.Networks = slices.Clone(d.Networks) // Copies of a Host share its lists.
-	d.RemovedNetworkPorts = slices.Clone(d.RemovedNetworkPorts)
 	for i, n := range d.Networks {
-		if name := names[n.ID]; isComparable(name, n.ID, n.LostPolicyOf) {
-			d.matchLostPolicy(&d.Networks[i], name)
-		}
-	}
-	for i, k := range d.RemovedNetworkPorts {
-		name := names[k.Network]
-		if k.LostPolicyOf != "" && isComparable(name, k.Network, k.LostPolicyOf) && name != k.LostPolicyOf {
-			d.RemovedNetworkPorts[i].Network = ""
+		for _, p := range d.RemovedPolicies {
+			if p.Name == names[n.ID] && !n.PolicyByCommand && !slices.Contains(p.InEffectOn, n.ID) {
+				d.Networks[i].LostPolicy, d.Networks[i].LostPolicyOf = p.Policy, p.Name
+			}
 		}
 	}
 }
 
-// isComparable reports whether a network's name shows if it has replaced the owner of a lost policy. It does not if both
-// names need quotes, because the network's ID then stands in for its name.
-func isComparable(name, id, owner string) bool {
-	return name != "" && (name != terminal.Short(id) || terminal.IsShellSafe(owner))
+// policyFindings returns a finding for each policy that overrides a Compose file's, and for each that waits.
+func (d Host) policyFindings() (list []health.Finding) {
+	for _, n := range d.Networks {
+		if n.PolicyOverridesCompose {
+			f := health.PolicyOverridden.Of("network "+Title(n), "").About(n.ID)
+			list = append(list, f.Doing("to keep the policy, %s; to return to the file, which may open paths, run `weft policy forget %s`",
+				remedy.NamePolicy(Title(n), n.PolicyStoredAs, true), n.PolicyStoredAs))
+		}
+	}
+	for _, p := range d.RemovedPolicies {
+		if f, concernsUser := d.waitingPolicy(p); concernsUser {
+			list = append(list, f)
+		}
+	}
+	return list
 }
 
-func (d *Host) matchLostPolicy(n *status.Network, name string) {
-	at := slices.IndexFunc(d.RemovedPolicies, func(p status.RemovedPolicy) bool { return p.Name == name })
-	if at < 0 && n.LostPolicyOf == "" {
-		return // No name is recorded, so the match by subnet stays.
+// waitingPolicy returns the finding for the policy of a removed network. One that refuses nobody counts only once a
+// network has taken its place.
+func (d Host) waitingPolicy(p status.RemovedPolicy) (f health.Finding, concernsUser bool) {
+	f = health.PolicyLost.Of("network "+p.Name, "it is kept until %s", p.Expires.UTC().Format(time.DateOnly)).About(p.Name)
+	at := slices.IndexFunc(d.Networks, func(n status.Network) bool { return n.LostPolicyOf == p.Name })
+	if at >= 0 {
+		f = f.About(d.Networks[at].ID)
 	}
-	n.LostPolicy, n.LostPolicyOf = "", ""
-	if at < 0 || n.PolicyByCommand || slices.Contains(d.RemovedPolicies[at].InEffectOn, n.ID) {
-		return
+	if !p.RefusesContainers {
+		f.Follows = "only the options of the new network decide what passes, and ports of `weft publish` stay closed"
 	}
-	n.Name = name
-	n.LostPolicy, n.LostPolicyOf = d.RemovedPolicies[at].Policy, name
+	closesPorts := slices.ContainsFunc(d.RemovedNetworkPorts, func(k status.RemovedNetworkPorts) bool { return k.LostPolicyOf == p.Name && k.Network != "" })
+	return f.Doing("%s", remedy.KeepOrDropPolicy(p.Name)), p.RefusesContainers || at >= 0 || closesPorts
 }

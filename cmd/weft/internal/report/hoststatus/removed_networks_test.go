@@ -2,11 +2,11 @@ package hoststatus
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
@@ -14,7 +14,8 @@ import (
 func TestStatusShowsNamesAndPortsOfRemovedNetworks(t *testing.T) {
 	h, end := Empty(), time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 	h.Phase = Serving
-	h.Networks = []status.Network{{ID: "n", Name: "shop", LostPolicyOf: "shop", LostPolicy: "policy=closed\nallow lan -> * tcp 80\n"}}
+	h.Networks = []status.Network{{ID: "n", Name: "shop"}}
+	h.RemovedPolicies = []status.RemovedPolicy{{Name: "shop", Policy: "policy=closed\nallow lan -> * tcp 80\n"}}
 	h.SavedBindings = []poolstatus.SavedBinding{{Name: "db", Address: netip.MustParseAddr("10.2.0.3"), Pool: "10.2.0.0/24", Space: "weft-local", Expires: end}}
 	h.RemovedNetworkPorts = []status.RemovedNetworkPorts{
 		{Container: "db", Ports: []string{"5432:5432/tcp"}, Subnets: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}, Expires: end},
@@ -27,44 +28,35 @@ func TestStatusShowsNamesAndPortsOfRemovedNetworks(t *testing.T) {
 	for _, want := range []string{
 		"db 10.2.0.3 - 10.2.0.0/24 weft-local network removed, kept until 2026-03-01\n",
 		"removed network 10.2.0.0/24: remembers 5432:5432/tcp for db until 2026-03-01\n",
-		"! network shop: the policy from `weft policy set` was lost", "8080:80/tcp of web stays closed",
-		"`weft publish web 8080:80/tcp`",
+		"! network shop: a network was removed with a policy", "closed until its policy of `weft policy set` is back",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the status lacks %q:\n%s", want, text)
 		}
 	}
-	const do = `printf '%s\n' 'policy=closed' 'allow lan -> * tcp 80' | weft policy set shop - && docker restart web`
-	list := h.Findings()
-	if len(list) != 1 || list[0].Code != health.PolicyLost || list[0].Do != do || !strings.Contains(list[0].Compose, "policy: closed") {
-		t.Errorf("findings: %+v", list)
-	}
 }
 
-func TestStatusWarnsOfLostPolicyWithoutPorts(t *testing.T) {
+func TestStatusReportsPoliciesThatOverrideOrWait(t *testing.T) {
 	h := Empty()
 	h.Phase = Serving
-	h.Networks = []status.Network{{ID: "n", Name: "shop", LostPolicyOf: "shop", LostPolicy: "policy=closed\n"}}
-	rows := h.networks(false)
-	if last := rows[len(rows)-1][0]; !strings.HasPrefix(last, "! network shop: the policy from `weft policy set` was lost") {
-		t.Errorf("the status ends with %q", last)
+	h.Networks = []status.Network{
+		{ID: "n1", PolicyByCommand: true, PolicyStoredAs: "blog_default", PolicyOverridesCompose: true},
+		{ID: "n2", PolicyByCommand: true, PolicyStoredAs: "wiki_default"}, {ID: "n3"}, {ID: "n4"},
 	}
-	const do = `printf '%s\n' 'policy=closed' | weft policy set shop -`
-	list := h.Findings()
-	if len(list) != 1 || list[0].Code != health.PolicyLost || list[0].Do != do || !strings.Contains(list[0].Compose, "policy: closed") {
-		t.Errorf("findings: %+v", list)
+	h.RemovedPolicies = []status.RemovedPolicy{
+		{Name: "gone"}, {Name: "lab"}, {Name: "copied", InEffectOn: []string{"n4"}}, {Name: "shop_default", RefusesContainers: true},
 	}
-}
-
-func TestLostPolicyCanBeForgottenByItsNetworksName(t *testing.T) {
-	for owner, offered := range map[string]bool{"shop": true, "": false} {
-		h := Empty()
-		h.Phase = Serving
-		h.Networks = []status.Network{{ID: "n", Name: "shop", LostPolicyOf: owner, LostPolicy: "policy=closed\n"}}
-		list := h.Findings()
-		if len(list) != 1 || strings.Contains(list[0].Follows, "`weft policy forget "+owner+"`") != offered {
-			t.Errorf("the policy of %q: %+v", owner, list)
+	h.SetNames(map[string]string{"n1": "blog_default", "n2": "wiki_default", "n3": "lab", "n4": "copied"}, nil)
+	var got []string
+	for _, f := range h.Findings() {
+		got = append(got, string(f.Code)+" "+f.Subject)
+		if name := strings.TrimPrefix(f.Subject, "network "); !strings.Contains(f.Do, "`weft policy forget "+name+"`") {
+			t.Errorf("the finding about %s has no way back: %s", name, f.Do)
 		}
+	}
+	slices.Sort(got)
+	if want := []string{"policy-lost network lab", "policy-lost network shop_default", "policy-overridden network blog_default"}; !slices.Equal(got, want) {
+		t.Errorf("findings: %q, want %q", got, want)
 	}
 }
 

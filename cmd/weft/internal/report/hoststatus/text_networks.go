@@ -55,6 +55,9 @@ func (d Host) networks(wide bool) [][]string {
 			return options
 		}},
 	})
+	for _, f := range d.policyFindings() {
+		table = append(table, []string{warning(f.Subject, f.Title, f.Remedy())})
+	}
 	for _, n := range d.Networks {
 		if n.Warning != "" {
 			table = append(table, []string{warning("network "+Title(n), n.Warning, n.Remedy)})
@@ -62,10 +65,6 @@ func (d Host) networks(wide bool) [][]string {
 		if n.EgressGatewayMissing {
 			f := egressGatewayMissing(n)
 			table = append(table, []string{warning(f.Subject, f.Detail, f.Remedy())})
-		}
-		if f, ok := d.networkPolicyLost(n); ok {
-			const remedy = "`weft doctor` prints the command that sets it again; any `weft policy set` ends this warning"
-			table = append(table, []string{warning(f.Subject, f.Title, remedy)})
 		}
 		if len(n.EmptyGroups) > 0 {
 			table = append(table, []string{fmt.Sprintf("network %s: %s", Title(n), policy.Unused(n.EmptyGroups))})

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
 	"github.com/weftnet/weft/cmd/weft/internal/report/ps"
 	"github.com/weftnet/weft/driver/policy"
@@ -59,9 +58,6 @@ func (d Host) problems() string {
 	for i, f := range findings {
 		remedy := f.Remedy()
 		shared := i+1 < len(findings) && findings[i+1].Remedy() == remedy
-		if f.Code == health.PolicyLost { // A line break would change the policy in that command.
-			remedy = "`weft doctor` prints the command that sets it again"
-		}
 		f.Do = ""
 		fmt.Fprintf(&b, "%s: %s\n", strings.ToUpper(string(f.Severity)), f)
 		if remedy != "" && !shared {

@@ -55,6 +55,11 @@ func Fits(rows [][]string, width int) bool {
 	return total(widest(measure(rows), firstItem)) <= width
 }
 
+// FitsWhole reports whether each row has room on one line.
+func FitsWhole(rows [][]string, width int) bool {
+	return total(widest(measure(rows), wholeCell)) <= width
+}
+
 // Without returns a copy of rows that lacks a column.
 func Without(rows [][]string, heading string) (out [][]string) {
 	i := slices.Index(rows[0], heading)

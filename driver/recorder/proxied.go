@@ -1,4 +1,4 @@
-package driver
+package recorder
 
 import (
 	"net/netip"
@@ -13,24 +13,13 @@ const maxProxied = 8192
 // proxiedConnections has the connections that the proxy of published ports has reported since the last read. The
 // firewall sees only the proxy's own.
 type proxiedConnections struct {
-	mu       sync.Mutex // mu guards attempts. It comes after Driver.mu.
+	mu       sync.Mutex // mu guards attempts. The driver may hold its own locks.
 	attempts map[datapath.Attempt]uint64
 }
 
-// CountProxied counts a new connection that the proxy has got for a container, if the container's network records.
-func (d *Driver) CountProxied(client netip.Addr, proto datapath.Proto, to netip.AddrPort) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, n := range d.networks {
-		if n.rec.Records() && n.holders[to.Addr().String()] != nil {
-			d.recordings.proxied.note(datapath.AttemptStarted, client, proto, to)
-			return
-		}
-	}
-}
-
-// note adds a connection. As in the firewall, only an entry of the kind AttemptStarted has a count.
-func (p *proxiedConnections) note(kind datapath.AttemptKind, client netip.Addr, proto datapath.Proto, to netip.AddrPort) {
+// NoteProxied adds a connection of the proxy. As in the firewall, only an entry of the kind AttemptStarted has a count.
+func (r *Recorder) NoteProxied(kind datapath.AttemptKind, client netip.Addr, proto datapath.Proto, to netip.AddrPort) {
+	p := &r.proxied
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.attempts == nil {

@@ -1,0 +1,89 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/status"
+)
+
+// policyInit implements `weft policy init`.
+func (p program) policyInit(find func() (string, error)) *cobra.Command {
+	c := &cobra.Command{
+		Use: "init", Short: "Prepare a Compose project, so that its rules change without a restart", Args: argCount(0, 0),
+		Long: `Prepare the Compose project in this directory for weft policy set. weft shows a diff, asks, and edits your Compose
+file:
+
+  - Each service gets a group, as with weft policy groups.
+  - Each network gets the option policy_name, and an overlay also egress: driver.
+  - The network's rules move into a file beside it, such as shop_default.policy.
+
+The policy that is in effect stays, and is stored under that name. Recreate the containers once. From then on, edit the
+policy file and apply it with weft policy set, which restarts nothing.`,
+		Example: "  sudo weft policy init\n  sudo weft policy init -f prod.yaml -p shop --yes",
+	}
+	return p.editingProject(c, find, projectPolicies{p, find})
+}
+
+// projectPolicies implements [migrate.Policies] with the plugin.
+type projectPolicies struct {
+	p    program
+	find func() (string, error)
+}
+
+// InEffect implements [migrate.Policies].
+func (s projectPolicies) InEffect(ctx context.Context, network string, vni uint32, ofFile policy.Policy) (migrate.KeptPolicy, error) {
+	if err := s.p.checkPeersNamePolicies(ctx, s.find, network, vni); err != nil {
+		return migrate.KeptPolicy{}, err
+	}
+	networks, err := s.p.policies(ctx, s.find, network)
+	if err != nil {
+		return migrate.KeptPolicy{}, err
+	}
+	stored, err := s.p.storedPolicies(ctx, s.find, daemon.StoredPolicyRequest{})
+	if err != nil {
+		return migrate.KeptPolicy{}, err
+	}
+	running := slices.IndexFunc(networks, func(n matrix.Network) bool { return n.Name == network })
+	kept := slices.IndexFunc(stored, func(x status.StoredPolicy) bool { return x.Name == network })
+	switch {
+	case kept >= 0 && stored[kept].InUse && running >= 0 && stored[kept].Network != networks[running].ID:
+		return migrate.KeptPolicy{}, fmt.Errorf("network %s: another network has a policy of that name; see `weft policy show`", network)
+	case kept >= 0 && (running < 0 || stored[kept].Waits):
+		rules, err := policy.Parse(stored[kept].Policy)
+		return migrate.KeptPolicy{Policy: rules}, err
+	case running >= 0:
+		return s.ofNetwork(networks[running])
+	}
+	req := daemon.StoredPolicyRequest{Action: daemon.PutProvisionalPolicy, Name: network, Policy: ofFile.String()}
+	store := func(ctx context.Context) error {
+		_, err := s.p.storedPolicies(ctx, s.find, req)
+		return err
+	}
+	return migrate.KeptPolicy{Policy: ofFile, Store: store}, nil
+}
+
+func (s projectPolicies) ofNetwork(n matrix.Network) (migrate.KeptPolicy, error) {
+	if hosts := n.HostsWithOtherPolicy(); len(hosts) > 0 {
+		return migrate.KeptPolicy{}, fmt.Errorf("network %s: has another policy on %s; give all hosts one with `%sweft policy set %[1]s FILE`, and repeat this command",
+			n.Name, strings.Join(hosts, ", "), s.p.sudo())
+	}
+	store := func(ctx context.Context) error {
+		description := s.p.describeNetwork(ctx, n.ID)
+		if description.Name == "" {
+			return fmt.Errorf("network %s: Docker does not describe it; repeat this command", n.Name)
+		}
+		_, err := s.p.storedPolicies(ctx, s.find, daemon.StoredPolicyRequest{Action: daemon.KeepPolicy, Network: n.ID, NetworkDescription: description})
+		return err
+	}
+	rules, err := policy.Parse(n.Policy)
+	return migrate.KeptPolicy{Policy: rules, Store: store}, err
+}
