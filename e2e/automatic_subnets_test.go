@@ -48,10 +48,10 @@ func doctorNamesProjectThatLostPolicy(t *testing.T, e *harness.Engine) {
 	e.WaitPlugin(t)
 
 	out, _ := e.AsUser(harness.Suite.Weft, "doctor") // Its exit code may report a missing kernel feature.
-	if strings.Count(out, "| weft policy set ") != 1 || !strings.Contains(out, "| weft policy set shop_default -") {
+	if strings.Count(out, "weft policy forget ") != 1 || !strings.Contains(out, "`weft policy forget shop_default`") {
 		t.Errorf("want one command, for shop_default:\n%s", out)
 	}
-	if !strings.Contains(out, "network shop_default: the policy") || strings.Contains(out, "network blog_default: the policy") {
+	if !strings.Contains(out, "network shop_default: a network was removed") || strings.Contains(out, "network blog_default: a network") {
 		t.Errorf("want a warning only for shop_default:\n%s", out)
 	}
 }

@@ -65,6 +65,31 @@ func TestConnectionsOnOverlayLeadToClosedPolicy(t *testing.T) {
 	all.End(t)
 }
 
+func TestConnectionsNameNoStrangerAndSuggestNoProbe(t *testing.T) {
+	t.Parallel()
+	u := newSiteUser(t, oneHostSite(t))
+	u.runs(`network shop; start stopped --network shop; docker kill stopped
+		start web --network name=shop,driver-opt=group=web -p 8080:80; start db --network name=shop,driver-opt=group=db
+		weft connections shop --record 1h`)
+	u.e.Sees(t, u.e.LAN.Client, harness.Host4+":8080", "web")
+	u.runs("weft explain db web:80; weft ping db web; weft test")
+
+	narrow := `SHELL=/bin/sh script -qec "stty cols 80; weft connections shop" /dev/null`
+	if out := u.awaitsOutput(narrow, harness.Client4, "probe allowed"); strings.Contains(out, "stopped") {
+		t.Errorf("the list names a stopped container:\n%s", out)
+	}
+	if out := u.runs("weft connections shop --json"); strings.Contains(out, "stopped") {
+		t.Errorf("the JSON names a stopped container:\n%s", out)
+	}
+	const onlyClient = "policy=closed\negress_policy=none\nallow lan -> web tcp 80\n"
+	if out := u.runs("weft policy suggest shop 2>/dev/null | grep -v '^#'"); strings.TrimSpace(out) != strings.TrimSpace(onlyClient) {
+		t.Errorf("the suggestion has more than the client's connection:\n%s", out)
+	}
+
+	u.runs("docker exec db /probe dial tcp " + u.e.Address(t, "web", "shop") + ":80")
+	u.awaitsOutput("weft policy suggest shop", "\nallow db -> web tcp 80\n")
+}
+
 // startApp starts the application on the network blue, and returns all flows between its containers.
 func startApp(t *testing.T, all harness.Members) (flows []appFlow) {
 	t.Helper()

@@ -17,8 +17,8 @@ var (
 	limitsTable = flag.String("limits.table", os.DevNull, "the file to which BenchmarkLimits writes its results")
 )
 
-// limitedBenchmarks has the figures that make bench checks, with their limits for Docker 29. Each is a size, or a ratio
-// in the same run, to the built-in driver unless it names another base. docs/performance.md has the main figures.
+// limitedBenchmarks has the figures that make bench checks, with their limits for Docker 29. Each is a size, a time, or
+// a ratio in the same run, to the built-in driver unless it names another base. docs/performance.md has the main figures.
 var limitedBenchmarks = []struct {
 	name   string
 	run    func(*testing.B)
@@ -57,6 +57,9 @@ var limitedBenchmarks = []struct {
 		limit.AtMost(1.25, "processor time: container to container, recording"),
 		limit.AtMost(1.15, "processor time: container to container, nothing records"),
 		limit.AtMost(1.2, "processor time: container to container, beside a recording"),
+	}},
+	{"policy", BenchmarkPolicyChange, []limit.Limit{
+		limit.AtMost(1, "a change of a policy on three hosts, slowest of ten, s"),
 	}},
 	{"commands", commandsWithLimits, []limit.Limit{
 		limit.AtMost(1.2, "processor time: weft ps, against docker ps"),

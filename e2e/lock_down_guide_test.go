@@ -30,12 +30,17 @@ const storeImages = `mkdir -p store-image/bin; cd store-image; cp /bin/busybox b
 	tar -c . | docker import -c 'CMD ["httpd","-f"]' -c 'STOPSIGNAL KILL' - nginx:alpine
 	tar -c . | docker import -c 'CMD ["nc","-ll","-p","6379","-e","cat"]' -c 'STOPSIGNAL KILL' - redis:alpine`
 
-// TestLockDownGuideCommandsWork follows the guide as a member of the group docker, with the engine's own Compose. A
-// device on the LAN requests the website all the time.
+// TestLockDownGuideCommandsWork follows the guide as a member of the group docker, with the engine's own Compose, and
+// then lives with the policy. A device on the LAN requests the website all the time.
 func TestLockDownGuideCommandsWork(t *testing.T) {
 	t.Parallel()
-	all := newLockDownHosts(t)
-	newLockDownReader(t, all).followsGuide()
+	all := newLockDownHosts(t, 3)
+	r := newLockDownReader(t, all)
+	r.followsGuide()
+	r.changesRules()
+	r.restartsEverything()
+	r.addsHost(all[2])
+	r.client.stop()
 	all.End(t)
 }
 
@@ -43,20 +48,20 @@ func TestLockDownGuideCommandsWork(t *testing.T) {
 // external network.
 func TestLockDownGuideWorksOnOtherNetworks(t *testing.T) {
 	t.Parallel()
-	all := newLockDownHosts(t)
+	all := newLockDownHosts(t, 2)
 	r := newLockDownReader(t, all)
 	r.locksDownMigratedProject()
 	r.locksDownExternalNetwork()
 	all.End(t)
 }
 
-func newLockDownHosts(t *testing.T) harness.Members {
+func newLockDownHosts(t *testing.T, n int) harness.Members {
 	t.Helper()
 	harness.OnlyNightly(t, "the guide to a closed policy")
 	if harness.Suite.Version.Major < 29 {
 		t.Skip("the guide needs Compose 2.27.1, and names across hosts without Docker's socket")
 	}
-	all := harness.NewMembers(t, 2)
+	all := harness.NewMembers(t, n)
 	all.Join(t)
 	for _, e := range all {
 		e.Net(t, "ip", "route", "replace", "default", "via", harness.Client4)
@@ -69,6 +74,7 @@ type lockDownReader struct {
 	*pageReader
 	host1, host2 groupMember
 	client       *steadyClient
+	started      string // when the containers have started, after the guide's only restart
 }
 
 func newLockDownReader(t *testing.T, all harness.Members) *lockDownReader {
@@ -92,23 +98,97 @@ func (r *lockDownReader) followsGuide() {
 	r.host2.types(r.next("PROFILES=host2"))
 	r.host1.types(r.next("PROFILES=host1"))
 	r.client = startSteadyClient(r.t, r.host1.e.LAN.Client, "http://"+lanAddressOf(r.host1.e)+":8091")
-	defer r.client.stop()
+	r.t.Cleanup(r.client.stop)
 
 	r.preparesProject()
+	r.started = r.startTimes()
 	if out := r.host2.types(r.probe()); strings.Contains(out, "blocked") {
 		r.t.Fatalf("the website does not reach the cache before the policy: %s", out)
 	}
 	r.records()
 	r.getsAndTriesPolicy()
-	r.closesNetwork()
+	r.wantText(r.host1.types(r.next("policy set")), "policy updated")
+	r.awaitsOutput(r.host2, r.probe(), "blocked")
 
 	out := r.host2.types(r.next("--refused"))
 	for _, want := range []string{"blocked", "store-web-1", "store-cache-1", "tcp 6379"} {
 		r.wantText(out, want)
 	}
+	r.wantText(r.host1.types(r.next(">>store_default.policy")), "+ allow store_web -> store_cache tcp 6379")
 	r.wantNoBlockLeft()
+	r.awaitsCache(true)
+}
+
+const applyStorePolicy = "sudo weft policy set store_default store_default.policy"
+
+// awaitsCache waits until the website reaches the cache, or no longer does.
+func (r *lockDownReader) awaitsCache(reached bool) {
+	r.t.Helper()
+	want := map[bool]string{true: "PONG", false: "blocked"}[reached]
+	r.awaitsOutput(r.host2, "echo PONG | docker compose exec -T web nc -w 2 cache 6379 || echo blocked", want)
 	r.client.awaitAnswers()
+}
+
+func (r *lockDownReader) startTimes() (times string) {
+	for _, host := range r.hosts() {
+		times += host.types("docker inspect -f '{{.Name}} {{.State.StartedAt}}' $(docker compose ps -q)")
+	}
+	return times
+}
+
+// changesRules mistypes a rule, takes one back, and closes a port in an emergency.
+func (r *lockDownReader) changesRules() {
+	out, err := r.host1.tries("sed -i 's/web -> store_cache tcp/web -> store_cache tpc/' store_default.policy; " + applyStorePolicy)
+	if err == nil || !strings.Contains(out, "tpc") {
+		r.t.Errorf("a mistyped rule: %v\n%s", err, out)
+	}
+	r.awaitsCache(true)
+	r.wantText(r.host1.types("sed -i /tpc/d store_default.policy; "+applyStorePolicy), "- allow store_web -> store_cache tcp 6379")
+	r.awaitsCache(false)
+
+	const workerReachesCache = "echo PONG | docker compose exec -T worker nc -w 2 cache 6379 || echo blocked"
+	r.host2.types("{ sudo weft policy show store_default; echo 'deny * -> store_cache'; } | sudo weft policy set store_default -")
+	r.awaitsOutput(r.host2, workerReachesCache, "blocked")
+	r.awaitsOutput(r.host1, "sudo weft policy show store_default", "deny * -> store_cache")
+	r.wantText(r.host1.types(applyStorePolicy), "- deny * -> store_cache")
+	r.awaitsOutput(r.host2, workerReachesCache, "PONG")
+	r.client.awaitAnswers()
+	if now := r.startTimes(); now != r.started {
+		r.t.Errorf("containers have restarted:\n%s\nbefore:\n%s", now, r.started)
+	}
+}
+
+// restartsEverything takes the project down on all hosts, brings it up, and reboots the hosts.
+func (r *lockDownReader) restartsEverything() {
+	r.client.toleratesFailures(func() {
+		for _, command := range []string{"docker compose down", "docker compose up -d"} {
+			r.host2.types(command)
+			r.host1.types(command)
+		}
+	})
+	r.awaitsCache(false)
 	wantNoWarningOfDoctor(r.t, r.host1.e, r.host2.e)
+	r.client.toleratesFailures(func() {
+		for _, host := range r.hosts() {
+			host.e.CutPower(r.t, func() { host.e.Net(r.t, "ip", "route", "replace", "default", "via", harness.Client4) })
+			host.e.WaitPlugin(r.t)
+		}
+	})
+	r.awaitsCache(false)
+}
+
+// addsHost runs a second website on a host that has never had the policy.
+func (r *lockDownReader) addsHost(e *harness.Engine) {
+	runScript(r.t, e, storeImages)
+	host3 := groupMember{composeProjectOn(r.t, e, "store"), r.t}
+	host3.write(r.t, "compose.yaml", r.read(r.host1, "compose.yaml"))
+	host3.types("printf 'COMPOSE_PROFILES=host2\\nRANGE=10.61.3.0/24\\n' >.env; docker compose up -d web")
+	r.wantText(host3.types("sudo weft policy show store_default"), "allow store_worker -> store_cache tcp 6379")
+	probe := "echo PONG | docker compose exec -T web nc -w 2 " + r.host2.e.Address(r.t, "store-cache-1", "store_default") + " 6379 || echo blocked"
+	r.wantText(host3.types(probe), "blocked")
+	r.host1.types("echo 'allow store_web -> store_cache tcp 6379' >>store_default.policy; " + applyStorePolicy)
+	r.awaitsOutput(host3, probe, "PONG")
+	r.client.awaitAnswers()
 }
 
 func (r *lockDownReader) preparesProject() {
@@ -117,23 +197,17 @@ func (r *lockDownReader) preparesProject() {
 	if err == nil {
 		r.t.Fatalf("a policy that names services was set: %s", out)
 	}
-	r.wantText(out, "weft policy groups")
+	r.wantText(out, "weft policy init")
 
-	r.addsOptions(r.next("egress: driver"))
-	groups := strings.TrimSpace(r.next("policy groups")) + " --yes" // --yes stands for the answer at a terminal.
+	initialize := strings.TrimSpace(r.next("policy init")) + " --yes" // --yes stands for the answer at a terminal.
 	for _, host := range r.hosts() {
-		r.wantText(host.types(groups), "group: store_web")
+		out := host.types(initialize)
+		for _, want := range []string{"group: store_web", "policy_name: ", "egress: driver", "store_default.policy"} {
+			r.wantText(out, want)
+		}
 	}
-	r.wantText(r.host1.types(groups), "has a group in the project's files already")
+	r.wantText(r.host1.types(initialize), "already")
 	r.recreatesContainers()
-}
-
-// addsOptions adds lines to the network's driver_opts on both hosts.
-func (r *lockDownReader) addsOptions(lines string) {
-	const option = "      dns: \"true\"\n"
-	for _, host := range r.hosts() {
-		host.write(r.t, "compose.yaml", strings.Replace(r.read(host, "compose.yaml"), option, option+lines, 1))
-	}
 }
 
 func (r *lockDownReader) read(host groupMember, name string) string {
@@ -190,25 +264,17 @@ func (r *lockDownReader) getsAndTriesPolicy() {
 		r.t.Errorf("want no warning, and the policy\n%s", want)
 	}
 	r.wantText(r.host1.types(r.next("policy try")), r.output("would cut"))
+	out, _ = r.host1.tries("sudo weft policy suggest store_default --compose")
+	r.wantText(out, "weft policy set store_default FILE")
 
-	out, err := r.host1.tries("grep -v 6379 store.policy | sudo weft policy try store_default - host2.json")
+	out, err := r.host1.tries("grep -v 6379 store_default.policy | sudo weft policy try store_default - host2.json")
 	if err == nil {
 		r.t.Error("trying a policy that cuts the worker off succeeds")
 	}
 	r.wantText(stableWords(out), "store-worker-1 on host2 store-cache-1 on host2 tcp 6379 works")
-	out = r.host1.types("grep -v store_web store.policy | sudo weft policy set store_default - --dry-run")
+	out = r.host1.types("grep -v store_web store_default.policy | sudo weft policy set store_default - --dry-run")
 	r.wantText(out, "store-proxy-1 -> store-web-1 on host2 tcp 80, last seen")
 	r.client.awaitAnswers()
-}
-
-func (r *lockDownReader) closesNetwork() {
-	out := r.host1.types(r.next("--compose"))
-	options := r.next("policy: closed")
-	if !strings.HasSuffix(out, "    driver_opts:\n"+options) {
-		r.t.Errorf("want the options\n%s", options)
-	}
-	r.addsOptions(options)
-	r.recreatesContainers()
 }
 
 // queueProject has a list of networks, and two services that share it.
@@ -241,7 +307,7 @@ func (r *lockDownReader) locksDownMigratedProject() {
 	if err == nil {
 		r.t.Fatalf("a policy that names services was set: %s", out)
 	}
-	r.wantText(out, "weft policy groups")
+	r.wantText(out, "weft policy init")
 
 	migrated := r.read(host, "compose.yaml")
 	host.types("sudo weft policy groups --dry-run")
@@ -274,15 +340,15 @@ func (r *lockDownReader) locksDownExternalNetwork() {
 	for _, host := range r.hosts() {
 		r.client.toleratesFailures(func() {
 			host.types("sudo weft network update blue -o egress=driver --yes")
-			host.types("sudo weft policy groups --yes; docker compose up -d --force-recreate")
+			host.types("sudo weft policy init --yes; docker compose up -d --force-recreate")
 		})
 		host.types("sudo weft connections blue --record 1h")
 	}
 	r.client.awaitAnswers()
 	r.awaitsOutput(r.host2, "sudo weft connections blue", "tcp 6379")
 	r.host1.write(r.t, "host2.json", r.host2.types("sudo weft connections blue --json"))
-	r.wantText(r.host1.types("sudo weft policy suggest blue host2.json | tee store.policy"), r.output("policy=closed"))
-	r.host1.types("sudo weft policy set blue store.policy")
+	r.wantText(r.host1.types("sudo weft policy suggest blue host2.json | tee store_default.policy"), r.output("policy=closed"))
+	r.host1.types("sudo weft policy set blue store_default.policy")
 	r.awaitsOutput(r.host2, r.probe(), "blocked")
 	r.client.awaitAnswers()
 }

@@ -9,8 +9,10 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // manyRules returns n policy rules, of which the first allows the ports of the probe. All rules concern running
@@ -93,4 +95,41 @@ func comparePolicies(b *testing.B, e *harness.Engine, kind string) {
 // onFirstCPU pins a command to the first processor.
 func onFirstCPU(c *exec.Cmd) *exec.Cmd {
 	return exec.Command("taskset", append([]string{"-c", "0"}, c.Args...)...)
+}
+
+// BenchmarkPolicyChange measures the time from typing `weft policy set` on one host until the new rule lets a
+// connection reach a container on each of three hosts.
+func BenchmarkPolicyChange(b *testing.B) {
+	all := harness.NewMembers(b, 3)
+	all.Join(b)
+	all.Network(b, "blue", "-o", "policy=closed")
+	var servers, clients []string
+	for _, e := range all {
+		e.Run(b, "web", "--network", "blue")
+		servers = append(servers, e.Address(b, "web", "blue")+":80")
+		clients = append(clients, e.ContainerPID(b, "web"))
+	}
+	all.AwaitEntries(b, "blue")
+	setPolicy := all[0].PolicySetter(b, "blue")
+	change := func(policy string, opens bool) {
+		if err := setPolicy(policy); err != nil {
+			b.Fatal(err)
+		}
+		for i, e := range all {
+			waittest.Until(b, "the policy is in effect", func() bool {
+				out, err := harness.Output(e.Enter(clients[i], "/probe", "dial", "-timeout", "50ms", "tcp", servers[(i+1)%len(all)]))
+				return err == nil && strings.Contains(out, `"err"`) != opens
+			})
+		}
+	}
+	for b.Loop() {
+		var slowest time.Duration
+		for range 10 {
+			began := time.Now()
+			change("policy=closed\nallow * -> * tcp 80\n", true)
+			slowest = max(slowest, time.Since(began))
+			change("policy=closed\n", false)
+		}
+		harness.Figure("a change of a policy on three hosts, slowest of ten, s", slowest.Seconds())
+	}
 }

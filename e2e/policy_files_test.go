@@ -4,12 +4,10 @@ package e2e
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
-	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
@@ -40,15 +38,17 @@ networks:
 // overlayDB is the address of the service db of overlayProject.
 const overlayDB = "10.44.2.2"
 
-// deploysOverlayProject writes a host's Compose file, and recreates its service.
+// writesOverlayProject writes a host's Compose file, and returns the command that recreates its service.
+func (u *siteUser) writesOverlayProject(host int, ports string) string {
+	u.t.Helper()
+	service := []string{"web", "db"}[host]
+	u.at(host).project().write(u.t, "compose.yaml", fmt.Sprintf(overlayProject, harness.Image, harness.Driver, service, host+1, ports))
+	return "docker compose up -d --force-recreate"
+}
+
 func (u *siteUser) deploysOverlayProject(host int, ports string) {
 	u.t.Helper()
-	project := u.at(host).project()
-	service := []string{"web", "db"}[host]
-	project.write(u.t, "compose.yaml", fmt.Sprintf(overlayProject, harness.Image, harness.Driver, service, host+1, ports))
-	if err := project.e.Compose(filepath.Join(project.dir, "compose.yaml"), "shop", "up", "-d", "--force-recreate"); err != nil {
-		u.t.Fatal(err)
-	}
+	u.at(host).runs(u.writesOverlayProject(host, ports))
 }
 
 // awaitsOutput repeats a command until its output has all texts, and returns that output.
@@ -67,16 +67,12 @@ func (u *siteUser) awaitsOutput(command string, texts ...string) (out string) {
 	return out
 }
 
-// typesPolicyCommand types the weft policy set in a text.
-func (u *siteUser) typesPolicyCommand(text string) {
+// webReachesOnly waits until web of overlayProject reaches db at one port, and not at another.
+func (u *siteUser) webReachesOnly(open, closed string) {
 	u.t.Helper()
-	for _, command := range remedy.Commands(text) {
-		if strings.Contains(command, "| weft policy set ") {
-			u.awaitsOutput(command, "policy updated")
-			return
-		}
-	}
-	u.t.Fatalf("no command sets a policy in: %s", text)
+	const dial = "docker exec web /probe dial -timeout 500ms tcp " + overlayDB + ":"
+	u.awaitsOutput(dial+open, `"db"`)
+	u.awaitsOutput(dial+closed, `"err"`)
 }
 
 // awaitsNoFinding waits until doctor reports a code on no host.
@@ -107,17 +103,22 @@ func TestPolicyChangesFromFilesHostByHost(t *testing.T) {
 	u.awaitsOutput(explain("82"), "web reaches")
 	u.awaitsNoFinding("policies-differ")
 
-	t.Log("explain sees a request that the other host drops, and its command opens that port")
+	t.Log("explain sees a request that the other host drops, and its line opens that port")
 	u.runs("docker exec -d web /probe dial -wait 1h tcp " + overlayDB + ":81")
-	u.typesPolicyCommand(u.awaitsOutput("timeout 30 weft explain web "+overlayDB+" --live", "`web -> db tcp 81`"))
+	u.awaitsOutput("timeout 30 weft explain web "+overlayDB+" --live", "`allow web -> db tcp 81`", "`weft policy set shop FILE`")
+	u.runs("weft policy show shop >shop.policy; echo 'allow web -> db tcp 81' >>shop.policy; weft policy set shop shop.policy")
 	u.awaitsOutput(explain("81"), "web reaches")
 
-	t.Log("the policy that was set wins over the file, until the printed command applies the file's")
+	t.Log("the policy that was set overrides the files, visibly, until one command returns all hosts to them")
+	for host := range u.hosts {
+		u.at(host).awaitsOutput("weft status", "overrides that of a Compose file", "`weft policy forget shop`")
+	}
+	u.at(1).awaitsOutput(u.writesOverlayProject(1, "80"), "other hosts have a policy of `weft policy set`", "`weft policy forget shop`")
+	u.pastes("weft policy forget shop")
 	u.deploysOverlayProject(1, "80")
-	u.awaitsOutput(explain("81"), "web reaches")
-	u.at(1).awaitsOutput("weft logs", "'allow web -> db tcp 80' | weft policy set ")
-	u.at(1).typesPolicyCommand(u.at(1).awaitsOutput("weft doctor", "network shop: an overlay was created with another policy"))
-	u.awaitsOutput(explain("81"), "is on host host2", "(policy=closed)")
+	u.deploysOverlayProject(0, "80")
+	u.webReachesOnly("80", "81")
+	u.awaitsNoFinding("policy-overridden")
 	u.awaitsOutput(`echo 'policy=closed; allow web -> db tcp 80' | weft policy set shop - --dry-run`, "policy unchanged")
 
 	t.Log("explain names a blocked tunnel")
@@ -139,8 +140,9 @@ func TestPolicyChangesFromFilesHostByHost(t *testing.T) {
 	}
 	converges(u)
 	u.runs("echo policy=open | weft policy set blue -")
-	u.at(1).awaitsOutput(create, "Created blue", "blue has the policy of an earlier `weft policy set`", "| weft policy set blue -")
-	converges(u.at(1))
+	u.at(1).awaitsOutput(create, "other hosts have a policy of `weft policy set`")
+	converges(u)
+	u.at(1).awaitsOutput(create, "Created blue")
 	u.awaitsOutput(create, "exists already; nothing was changed")
 
 	t.Log("a network without a policy is refused beside one that has it in its options")

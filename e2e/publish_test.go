@@ -133,7 +133,7 @@ func TestPublishAddsPortsToRunningContainers(t *testing.T) {
 //tier:essential a lost policy opens no port
 func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 	t.Parallel()
-	const policy = "policy=closed\nallow any -> * tcp 80\n"
+	const policy = "policy=closed; allow any -> * tcp 80"
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t, "engine.source="+e.Socket())
 	w := parity.NewWorld(t, e, harness.Driver)
@@ -149,20 +149,21 @@ func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 		e.Must(t, "rm", "-f", "web")
 		e.Must(t, "network", "rm", "shop")
 	}
+	setPolicy := func() { typeOnHost(t, e, "echo '"+policy+"' | weft policy set shop -") }
 	up()
-	e.SetPolicy(t, "shop", policy)
+	setPolicy()
 	down()
 	up()
-	says(w, "status", "! network shop: the policy from `weft policy set` was lost")
+	says(w, "status", "! network shop: a network was removed with a policy of `weft policy set`")
 
-	e.SetPolicy(t, "shop", policy)
+	setPolicy()
 	says(w, "publish web 8080:80", "until `weft unpublish`")
 	down()
 	up()
-	says(w, "status", "8080:80/tcp of web stays closed")
+	says(w, "status", "web: a port of `weft publish` stays closed: 8080:80/tcp")
 	reaches(w, "without the policy", "host:8080", "refused")
 
-	e.SetPolicy(t, "shop", policy)
+	setPolicy()
 	e.Must(t, "restart", "web")
 	reaches(w, "with the policy", "host:8080", "web sees client")
 

@@ -53,6 +53,7 @@ func TestReleased(t *testing.T) {
 		{"network names", released.WriteNetworkNames},
 		{"pins", released.WritePins},
 		{"saved policies", released.WriteSavedPolicies},
+		{"stored policies", released.WriteStoredPolicies},
 		{"reinstalled", released.WriteReinstalled},
 		{"peers", released.WritePeers},
 		{"VPN", released.WriteVPN},

@@ -256,8 +256,6 @@ const (
 	shopWithPolicy = `network --subnet 10.201.0.0/24 shop; start web --network shop
 printf 'policy=closed\nallow any -> * tcp 80\n' | weft policy set shop -
 weft publish web 8080:80`
-	// otherPolicy in a network's options keeps a saved policy from returning.
-	otherPolicy  = "-o 'deny=* -> host tcp 22'"
 	scrapeByPort = `echo 'scrape_configs: [{docker_sd_configs: [{}], relabel_configs: [
   {source_labels: [__meta_docker_port_private], regex: 9100, action: keep}]}]' >jobs.yml
 docker tag ` + harness.Image + ` prometheus
@@ -266,6 +264,7 @@ docker run -d --name prometheus --network host -v "$PWD/jobs.yml:/prometheus.yml
 
 var (
 	publishesUnderPolicy = inOrder(needsNamesFromDocker, shell(shopWithPolicy))
+	losesShopPolicy      = shell("docker rm -f web; docker network rm shop; network --subnet 10.201.0.0/24 shop; start web --network shop")
 	movesToWideNetwork   = shell("network wide; docker network connect wide web; docker network disconnect shop web")
 	// forgetsShop keeps the port and the policy from returning in a later case.
 	forgetsShop = shell("weft unpublish web 8080 || true; echo policy=open | weft policy set shop - || true")
@@ -280,22 +279,28 @@ func registersAgain(u *siteUser) {
 
 var policyCases = []remedyCase{
 	{
-		finding: "policy-lost",
-		setUp:   publishesUnderPolicy,
-		fault:   shell("docker rm -f web; docker network rm shop; network --subnet 10.201.0.0/24 " + otherPolicy + " shop; start web --network shop"),
-		types:   []string{"printf "},
-		check:   inOrder(prints("weft policy show shop", "policy=closed"), lanReaches(harness.Host4+":8080", "web")),
-		undo:    forgetsShop,
+		finding: "policy-lost", when: "and kept",
+		setUp: publishesUnderPolicy,
+		fault: losesShopPolicy,
+		says:  []string{"`policy_name: shop`"},
+		first: shell("docker rm -f web; docker network rm shop; network --subnet 10.201.0.0/24 -o policy_name=shop shop; start web --network shop"),
+		check: inOrder(prints("weft policy show shop", "policy=closed"), lanReaches(harness.Host4+":8080", "web")),
+		undo:  shell("weft unpublish web 8080; docker rm -f web; docker network rm shop; weft policy forget shop"),
 	},
 	{
-		finding: "policy-lost", when: "on a network with a space in its name",
-		setUp: shell("network --subnet 10.202.0.0/24 'my lab'; echo policy=closed | weft policy set 'my lab' -"),
-		fault: inOrder(
-			shell("docker network rm 'my lab'; network --subnet 10.202.0.0/24 "+otherPolicy+" other; ! weft doctor --json | grep policy-lost"),
-			shell("docker network rm other; network --subnet 10.202.0.0/24 'my lab'")),
-		types: []string{"printf "},
-		fills: []string{"NETWORK", "'my lab'"},
-		check: prints("weft policy show 'my lab'", "policy=closed"),
+		finding: "policy-lost", when: "and forgotten",
+		setUp: shell("network shop; echo policy=closed | weft policy set shop -"),
+		fault: shell("docker network rm shop; network other; ! weft doctor --json | grep policy-lost; network shop"),
+		says:  []string{"opens what it closed"},
+		types: []string{"weft policy forget shop"},
+	},
+	{
+		finding: "policy-temporary",
+		setUp:   shell("network shop; start web --network shop"),
+		fault:   shell("echo policy=closed | weft policy set shop -"),
+		types:   []string{"weft network update"},
+		check:   prints("weft policy show shop", "from the stored policy shop", "policy=closed"),
+		undo:    shell("docker rm -f web; docker network rm shop; weft policy forget shop"),
 	},
 	{
 		finding: "port-withheld", when: "and forgotten",

@@ -83,15 +83,18 @@ var omissionCases = []remedyCase{
 		cause: "policy", question: "web db:80",
 		setUp: shell(`network shop -o policy=closed
 			start web --network name=shop,driver-opt=group=web; start db --network name=shop,driver-opt=group=db`),
-		says:  []string{"`web -> db tcp 80`"},
-		types: []string{"weft policy show shop", "printf", "weft policy test"},
+		says:  []string{"`allow web -> db tcp 80`"},
+		first: shell("weft policy show shop >shop.policy; echo 'allow web -> db tcp 80' >>shop.policy"),
+		types: []string{"weft policy show shop", "weft policy set", "weft policy test"}, fills: []string{"FILE", "shop.policy"},
 		check: staysClosed("db", "web:80"),
 		undo:  shell("echo policy=open | weft policy set shop -"),
 	},
 	{
 		cause: "policy", when: "for egress", question: "cam " + privateServer + ":7000",
 		setUp: shell("network iot -o egress_policy=internet -o 'deny=* -> host tcp 22'; start cam --network iot"),
-		says:  []string{"keep the others", "* is every container"}, types: []string{"printf"},
+		says:  []string{"`allow * -> " + privateServer + " tcp 7000`", "* is every container"},
+		first: shell("weft policy show iot >iot.policy; echo 'allow * -> " + privateServer + " tcp 7000' >>iot.policy"),
+		types: []string{"weft policy set"}, fills: []string{"FILE", "iot.policy"},
 		check: inOrder(
 			staysClosed("cam", privateServer+":7001"),
 			prints("weft policy show iot", "egress_policy=internet", "deny * -> host tcp 22"),

@@ -65,7 +65,11 @@ var restrictedProjects = []restrictedProject{
 		name: "mistaken", options: `deny: "* -> wan"`, port: "8085",
 		note: "write internet", refusal: "write internet", old: "-> wan", fixed: "-> internet",
 	},
-	{name: "tightened", port: "8086", note: "gets that policy back"},
+	{
+		name: "tightened", port: "8086",
+		note: "do not start without that policy", refusal: "policy_name: tightened_default",
+		old: "driver_opts: {}", fixed: "driver_opts: {policy_name: tightened_default}",
+	},
 }
 
 func (p restrictedProject) file() string {
@@ -256,7 +260,9 @@ func TestUpgradeKeepsRestrictedNetworksRunning(t *testing.T) {
 		}
 	}
 	h.Sees(t, h.LAN.Client, harness.Host4+":18087", "switched")
-	h.Must(t, append([]string{"restart"}, containers...)...)
+	for _, command := range []string{"stop", "start"} { // Under load, docker restart can leave a container without docker exec.
+		h.Must(t, append([]string{command}, containers...)...)
+	}
 	wantAllBack("their restart")
 	awaitClosed(t, h.LAN.Client, harness.Host4+":18087")
 	if harness.Nightly(t.Name() + ": a restart of the engine") {
@@ -273,7 +279,7 @@ func TestUpgradeKeepsRestrictedNetworksRunning(t *testing.T) {
 				t.Errorf("up of %s without the edit: got %v, want a refusal with %q", p.name, err, p.refusal)
 			}
 		}
-		h.mustCompose(t, p.name, p.editedFile(), "up", "-d")
+		h.mustCompose(t, p.name, p.editedFile(), "up", "-d", "--force-recreate")
 	}
 	h.wantAllowedPaths(t)
 }

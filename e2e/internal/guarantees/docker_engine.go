@@ -16,10 +16,11 @@ import (
 
 // dockerEngine is a real engine with the managed plugin.
 type dockerEngine struct {
-	t     *testing.T
-	e     *harness.Engine
-	sets  int    // how often weft set has run
-	state string // the plugin's state directory
+	t      *testing.T
+	e      *harness.Engine
+	sets   int      // how often weft set has run
+	state  string   // the plugin's state directory
+	labels []string // flags for each network and container
 }
 
 func newDockerEngine(t *testing.T, lan *harness.LAN) *dockerEngine {
@@ -50,7 +51,7 @@ func (d *dockerEngine) docker(args ...string) error {
 }
 
 func (d *dockerEngine) createNetwork(c networkConfig) error {
-	args := []string{"network", "create", c.name, "-d", harness.Driver}
+	args := append([]string{"network", "create", c.name, "-d", harness.Driver}, d.labels...)
 	if !c.dockerIPAM {
 		args = append(args, "--ipam-driver", harness.Driver)
 	}
@@ -78,7 +79,7 @@ func (d *dockerEngine) createNetwork(c networkConfig) error {
 func (d *dockerEngine) removeNetwork(name string) { d.e.Must(d.t, "network", "rm", name) }
 
 func (d *dockerEngine) run(name string, config containerConfig) error {
-	return d.e.TryRun(name, runFlags(name, config)...)
+	return d.e.TryRun(name, append(runFlags(name, config), d.labels...)...)
 }
 
 func runFlags(name string, config containerConfig) []string {

@@ -95,6 +95,8 @@ const (
 	withPort     = "-p"
 	policyClosed = "closed"
 	policyOpen   = "open"
+	policyForget = "forget"      // weft policy forget
+	whileKilled  = "killed"      // the plugin misses the network's removal
 	routerLate   = "router-late" // the router returns after the containers have started
 	withoutVLAN  = "without-vlan"
 	newCardName  = "new-card-name"
@@ -152,6 +154,9 @@ func (e Event) Label() string {
 func (e Event) needsClock() bool {
 	return e.Kind == timePasses || e.Kind == leaseTaken || e.Option == longOutage
 }
+
+// needsQuickEngine reports whether an event needs a moment that only the test's own engine can hit each time.
+func (e Event) needsQuickEngine() bool { return e.Option == whileKilled }
 
 func (e Event) setsDate() bool {
 	return e.Kind == dateBack || e.Kind == dateForward || e.Kind == dateStrays

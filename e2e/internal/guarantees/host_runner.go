@@ -47,6 +47,9 @@ func newRunner(j *judge, way Way) *runner {
 	switch way {
 	case Docker:
 		r.docker = newDockerEngine(j.t, r.site.lan)
+		for key, value := range composeLabels {
+			r.docker.labels = append(r.docker.labels, "--label", key+"="+value)
+		}
 		r.engine = r.docker
 	case Pinned:
 		r.docker = newDockerEngine(j.t, r.site.lan)

@@ -25,8 +25,8 @@ var bootOptions = []string{"", routerLate, withoutVLAN, newCardName}
 // hostCommands are what users type every day.
 var hostCommands = []syntax{
 	{kind: up, weight: 8, network: true},
-	{kind: down, weight: 2, network: true},
-	{kind: policySet, weight: 3, network: true, options: []string{policyClosed, policyOpen}},
+	{kind: down, weight: 2, network: true, options: []string{"", whileKilled}},
+	{kind: policySet, weight: 3, network: true, options: []string{policyClosed, policyOpen, policyForget}},
 	{kind: run, weight: 14, container: true, network: true, options: []string{"", withPort}},
 	{kind: oneOff, weight: 6, network: true},
 	{kind: stop, weight: 4, container: true},

@@ -11,7 +11,7 @@ import (
 // model is what exists after the events so far.
 type model struct {
 	lanModel
-	savedPolicies
+	storedPolicies
 	networks   map[string]*networkSpec // as weft policy set has left them
 	containers map[string]*container
 	published  map[string]bool     // the names for which weft publish was typed, and not weft unpublish
@@ -40,7 +40,7 @@ func newModel() *model {
 	return &model{
 		networks: map[string]*networkSpec{}, containers: map[string]*container{}, published: map[string]bool{}, card: firstCard,
 		pinned: map[attachment]bool{}, routerKind: byClientID, routerAddress: harness.Client4,
-		savedPolicies: newSavedPolicies(),
+		storedPolicies: newStoredPolicies(),
 	}
 }
 
@@ -96,10 +96,12 @@ func (m *model) possible(e Event) bool {
 	switch e.Kind {
 	case up:
 		return n == nil && m.canCreate(catalog[e.Network])
-	case down, oneOff:
+	case down: // A chosen subnet would stay taken, until weft network forget.
+		return n != nil && (e.Option != whileKilled || n.segment == ownBridge && n.subnet == "")
+	case oneOff:
 		return n != nil
 	case policySet:
-		return n != nil && n.segment == ownBridge && n.closed != (e.Option == policyClosed)
+		return m.canSetPolicy(e)
 	case run:
 		return n != nil && c == nil && (e.Option != withPort || n.segment != guestVLAN)
 	case stop:
@@ -159,7 +161,6 @@ func (c *container) canConnect(network string) bool {
 
 // apply records a possible event as if it succeeded.
 func (m *model) apply(e Event) {
-	m.savePolicy(e)
 	c := m.containers[e.Container]
 	switch e.Kind {
 	case up:
@@ -170,8 +171,6 @@ func (m *model) apply(e Event) {
 			delete(m.containers, name)
 		}
 		delete(m.networks, e.Network)
-	case policySet:
-		m.networks[e.Network].closed = e.Option == policyClosed
 	case run:
 		config := containerConfig{networks: []string{e.Network}, givenPort: e.Option == withPort}
 		m.containers[e.Container] = &container{containerConfig: config, running: true}
@@ -212,7 +211,7 @@ func (m *model) apply(e Event) {
 		m.card = otherCardName(m.card)
 	default: // The other events leave everything as it was.
 	}
-	m.restorePolicy(e)
+	m.applyToPolicies(e)
 	m.applyOnLAN(e)
 }
 

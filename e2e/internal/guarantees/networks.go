@@ -80,6 +80,7 @@ type networkSpec struct {
 	subnet       string // "" lets weft choose
 	internal     bool
 	closed       bool // policy=closed
+	named        bool // policy_name, with the network's name
 	hostFirewall bool
 	dockerIPAM   bool
 	dhcp         bool
@@ -89,10 +90,6 @@ type networkSpec struct {
 	reserved     map[string]string // addresses by container name
 	anyRouter    bool              // the user has chosen no gateway
 	ipv6         ipv6Source
-
-	// These are only in the model. byCommand is set once the network surely has a policy of weft policy set, and
-	// maybeClosed while it may have got that of another network.
-	byCommand, maybeClosed bool
 
 	createdIn lanModel // only in the model: the LAN when the network was created
 }
@@ -108,6 +105,8 @@ var catalog = map[string]networkSpec{
 	"auto2":         {},
 	"auto-closed":   {closed: true},
 	"auto-firewall": {hostFirewall: true},
+	"auto-named":    {named: true},
+	"apps-named":    {subnet: "10.30.0.0/29", named: true},
 	"apps":          {subnet: "10.30.0.0/29"},
 	"apps-closed":   {subnet: "10.30.0.0/29", closed: true},
 	"apps-firewall": {subnet: "10.30.0.0/29", hostFirewall: true},
@@ -132,8 +131,8 @@ var catalog = map[string]networkSpec{
 
 // families are networks that compete for a subnet, a card or a container's ports.
 var families = [][]string{
-	{"auto", "auto2", "auto-closed", "auto-firewall"},
-	{"apps", "apps-closed", "apps-firewall"},
+	{"auto", "auto2", "auto-closed", "auto-firewall", "auto-named"},
+	{"apps", "apps-closed", "apps-firewall", "apps-named"},
 	{"docker-ipam", "reserved", "internal"},
 	{"tenant-red", "tenant-blue"},
 	{"dhcp", "dhcp2", "dhcp-auto", "dhcp-fallback"},
@@ -196,6 +195,9 @@ func configOf(name string, m *model) networkConfig {
 	}
 	if s.closed {
 		c.options["policy"] = "closed"
+	}
+	if s.named {
+		c.options["policy_name"] = name
 	}
 	if s.hostFirewall {
 		c.options["host_firewall"] = "true"

@@ -51,10 +51,7 @@ func (r *runner) play(e Event) error {
 	case unpin:
 		return r.unpin(e)
 	case connect:
-		if err := r.engine.connect(e.Container, e.Network); err != nil {
-			r.undoRefusedConnect(e)
-			return r.judgeRefusal(err, e.Container, e.Network)
-		}
+		return r.connect(e)
 	case dockerRestarted, dockerKilled, reboot, powerCut:
 		return r.restart(e)
 	case policySet, publish, unpublish:
@@ -74,7 +71,11 @@ func (r *runner) playUnrefusable(e Event) {
 		for _, name := range r.model.membersOf(e.Network) {
 			r.engine.remove(name)
 		}
-		r.engine.removeNetwork(e.Network)
+		if e.Option == whileKilled {
+			r.quick.removeNetworkUnnoticed(e.Network)
+		} else {
+			r.engine.removeNetwork(e.Network)
+		}
 	case stop:
 		r.engine.stop(e.Container)
 	case remove:
@@ -113,6 +114,16 @@ func (r *runner) playUnrefusable(e Event) {
 	}
 }
 
+func (r *runner) connect(e Event) error {
+	err := r.engine.connect(e.Container, e.Network)
+	if err == nil {
+		r.record(e)
+	} else {
+		r.undoRefusedConnect(e)
+	}
+	return r.judgeJoin(err, e.Container, e.Network)
+}
+
 // undoRefusedConnect stops a container. Docker leaves the refused network in its settings, would connect it at the next
 // start, and takes it out only while the container is stopped.
 func (r *runner) undoRefusedConnect(e Event) {
@@ -126,6 +137,9 @@ func (r *runner) undoRefusedConnect(e Event) {
 func portMapping(hostPort uint16) string { return fmt.Sprintf("%d:%d/udp", hostPort, publicPort) }
 
 func (r *runner) runCommand(e Event) error {
+	if e.Option == policyForget {
+		return r.engine.weft("", "policy", "forget", "--yes", e.Network)
+	}
 	if e.Kind == policySet {
 		return r.engine.weft("policy="+e.Option+"\n", "policy", "set", e.Network, "-")
 	}
@@ -149,6 +163,11 @@ func (r *runner) createNetwork(e Event) error {
 	if s.ipv6 == fromULA && r.ulaCard != r.model.card { // The host has no address there that identifies the LAN.
 		r.ulaCard = r.model.card
 		clear(r.addresses6)
+	}
+	if _, stored := r.model.namedClosed[e.Network]; s.named && !stored {
+		if err := r.engine.weft("policy=open\n", "policy", "set", "--create", e.Network, "-"); err != nil {
+			return violationf(commandsWork, "%v", err)
+		}
 	}
 	err := r.engine.createNetwork(configOf(e.Network, r.model))
 	switch {
@@ -183,10 +202,7 @@ func (r *runner) startContainer(e Event) error {
 	}
 	c.running = err == nil
 	c.refused = err != nil
-	if err != nil {
-		return r.judgeRefusal(err, e.Container, c.networks...)
-	}
-	return nil
+	return r.judgeJoin(err, e.Container, c.networks...)
 }
 
 // judgeRefusal returns a violation unless an exception applies to one of the networks.
@@ -195,9 +211,6 @@ func (r *runner) judgeRefusal(refusal error, name string, networks ...string) er
 		s := catalog[network]
 		if s.segment == guestVLAN {
 			return r.model.vlanMissing
-		}
-		if s.segment == ownBridge && r.model.mayBeRefused(name) && strings.Contains(refusal.Error(), "weft policy forget") {
-			return true
 		}
 		at := attachment{name, network}
 		if r.followsRuns(network) {
@@ -218,7 +231,7 @@ func (r *runner) runOneOff(at attachment) error {
 	name := at.container
 	if err := r.engine.run(name, onNetwork(at.network)); err != nil {
 		r.engine.remove(name)
-		return r.judgeRefusal(err, name, at.network)
+		return r.judgeJoin(err, name, at.network)
 	}
 	state := r.engine.inspect(name)
 	if r.followsRuns(at.network) {

@@ -44,7 +44,7 @@ func (m *model) pathToNetwork(from, network string) verdict {
 	case n.closed:
 		return mustBeClosed
 	case member, from == hostParty && n.tenant == "":
-		return m.unlessMaybeClosed(network, mustBeOpen)
+		return mustBeOpen
 	default:
 		return mustBeClosed
 	}
@@ -82,7 +82,7 @@ func (m *model) admitsClients(network string) bool {
 func (m *model) pathToGivenPort(name string) verdict {
 	c := m.containers[name]
 	if c.givenPort && m.admitsClients(c.gatewayNetwork()) {
-		return m.unlessMaybeClosed(c.gatewayNetwork(), m.overCable())
+		return m.overCable()
 	}
 	return mustBeClosed
 }
@@ -145,7 +145,7 @@ func (g *addedPortGrant) follow(m *model, name string, e Event) {
 	_, granted := g.exposed[id]
 	c := m.containers[name]
 	switch {
-	case e.Kind == policySet && granted:
+	case e.Kind == policySet && granted && m.networks[e.Network] != nil:
 		g.exposed[id] = m.admitsClients(e.Network)
 		g.promisedOn = ""
 	case e.Kind == down && granted && id == e.Network: // Only its name identified it.
@@ -156,7 +156,7 @@ func (g *addedPortGrant) follow(m *model, name string, e Event) {
 	case e.Kind == connect && e.Container == name, m.losesRecords(e):
 		g.promisedOn = ""
 	}
-	if n := m.networks[g.promisedOn]; n != nil && (n.closed || n.maybeClosed) {
+	if n := m.networks[g.promisedOn]; n != nil && n.closed {
 		g.promisedOn = ""
 	}
 	if c != nil {
@@ -191,7 +191,7 @@ func (p addedPorts) path(m *model, name string) verdict {
 	case !slices.ContainsFunc(c.networks, open):
 		return mustBeClosed
 	case slices.Equal(c.networks, []string{grant.promisedOn}):
-		return m.unlessMaybeClosed(grant.promisedOn, m.overCable())
+		return m.overCable()
 	default:
 		return mayBeOpen
 	}

@@ -2,105 +2,123 @@
 
 package guarantees
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
-// savedPolicies is the model of the policies that weft policy set has closed, and that outlive their networks. weft
-// recognizes a network by a subnet that the user wrote, or by a container's name. Other networks may have these too.
-type savedPolicies struct {
-	// subnets says for the subnet of a removed network whether the next network there must be closed, or only may.
-	subnets map[subnetOfTenant]bool
-	// homes has the names that may have run under such a policy, each with the only network that it has been on since, or
-	// with severalNetworks.
-	homes map[string]string
-	// awaited has the names that must find their network closed when they return to it.
-	awaited map[string]bool
+// composeLabels make all networks and containers of a host one Compose project.
+var composeLabels = map[string]string{"com.docker.compose.project": "home", "com.docker.compose.oneoff": "False"}
+
+// storedPolicies is the model of the policies that outlive their networks. No network ever gets one that it does not name.
+type storedPolicies struct {
+	// namedClosed has the policies that networks name, and says whether each is closed.
+	namedClosed map[string]bool
+	// unnamedClosed has the closed policies of weft policy set on other networks, by the network's name.
+	unnamedClosed map[string]*unnamedPolicy
 }
 
-type subnetOfTenant struct{ subnet, tenant string }
-
-const severalNetworks = "several"
-
-func newSavedPolicies() savedPolicies {
-	return savedPolicies{subnets: map[subnetOfTenant]bool{}, homes: map[string]string{}, awaited: map[string]bool{}}
+// unnamedPolicy is a closed policy of a network without policy_name.
+type unnamedPolicy struct {
+	containers []string // those that were on the network when the policy was set
+	waits      bool     // its network has been removed
+	mayBeGone  bool     // weft may have deleted it
 }
 
-// closedByCommand reports whether a network is closed although its options leave it open.
-func (m *model) closedByCommand(network string) bool {
-	return m.networks[network].closed && !catalog[network].closed
+func newStoredPolicies() storedPolicies {
+	return storedPolicies{namedClosed: map[string]bool{}, unnamedClosed: map[string]*unnamedPolicy{}}
 }
 
-// savePolicy follows an event that the model does not contain yet.
-func (m *model) savePolicy(e Event) {
-	if m.losesRecords(e) {
-		m.savedPolicies = newSavedPolicies()
-	}
-	if e.Kind != down {
-		return
-	}
-	n, closed := m.networks[e.Network], m.closedByCommand(e.Network)
-	if n.subnet != "" && (closed || n.maybeClosed) {
-		m.subnets[subnetOfTenant{n.subnet, n.tenant}] = closed && !n.dockerIPAM
-	}
-	for _, name := range m.membersOf(e.Network) {
-		m.awaited[name] = closed && !n.dockerIPAM && name != unnamed && m.containers[name].running && m.homes[name] == e.Network
-	}
-}
-
-// restorePolicy follows an event that the model already contains.
-func (m *model) restorePolicy(e Event) {
+func (m *model) canSetPolicy(e Event) bool {
 	n := m.networks[e.Network]
-	switch e.Kind {
-	case policySet:
-		n.byCommand, n.maybeClosed = true, false
-		for name, home := range m.homes {
-			m.awaited[name] = m.awaited[name] && home != e.Network
-		}
-	case up:
-		at := subnetOfTenant{n.subnet, n.tenant}
-		if sure, saved := m.subnets[at]; saved && !n.closed {
-			n.closed, n.byCommand, n.maybeClosed = sure, sure, !sure
-		}
-		delete(m.subnets, at)
-	case run:
-		if m.awaited[e.Container] && m.homes[e.Container] == e.Network {
-			n.closed, n.byCommand, n.maybeClosed = true, true, false
-		}
-		delete(m.awaited, e.Container)
-	default:
+	if e.Option == policyForget {
+		return !catalog[e.Network].named && (m.unnamedClosed[e.Network] != nil || n != nil && n.closed != catalog[e.Network].closed)
 	}
-	for range m.containers { // A policy can pass from one container to the next.
-		for name, c := range m.containers {
-			m.spreadPolicy(name, c)
+	return n != nil && n.segment == ownBridge && n.closed != (e.Option == policyClosed)
+}
+
+// applyToPolicies follows an event that the rest of the model already contains.
+func (m *model) applyToPolicies(e Event) {
+	n := m.networks[e.Network]
+	switch {
+	case m.losesRecords(e):
+		clear(m.namedClosed)
+		for _, p := range m.unnamedClosed {
+			p.mayBeGone = true
 		}
+	case e.Kind == up && n.named:
+		n.closed = m.namedClosed[e.Network]
+		m.namedClosed[e.Network] = n.closed
+	case e.Kind == down && m.unnamedClosed[e.Network] != nil:
+		m.unnamedClosed[e.Network].waits = true
+	case e.Kind == policySet:
+		m.setPolicy(e)
 	}
 }
 
-// spreadPolicy lets a container's name get a policy from its networks, and take it to others.
-func (m *model) spreadPolicy(name string, c *container) {
-	mayHavePolicy := func(network string) bool { return m.closedByCommand(network) || m.networks[network].maybeClosed }
-	if m.homes[name] == "" && !slices.ContainsFunc(c.networks, mayHavePolicy) {
+func (m *model) setPolicy(e Event) {
+	s := catalog[e.Network]
+	closed := e.Option == policyClosed || e.Option == policyForget && s.closed
+	if n := m.networks[e.Network]; n != nil {
+		n.closed = closed
+	}
+	delete(m.unnamedClosed, e.Network)
+	switch {
+	case s.named:
+		m.namedClosed[e.Network] = closed
+	case e.Option == policyClosed:
+		m.unnamedClosed[e.Network] = &unnamedPolicy{containers: m.membersOf(e.Network)}
+	}
+}
+
+// mustWait reports whether a container would return to a network without the policy that it last had there.
+func (m *model) mustWait(name, network string) bool {
+	p := m.unnamedClosed[network]
+	return p != nil && p.waits && !p.mayBeGone && slices.Contains(p.containers, name) && !m.networks[network].closed
+}
+
+// mayWait reports whether a refusal names a policy that weft may take for that of a container on a network.
+func (m *model) mayWait(name, network string, refusal error) bool {
+	s := catalog[network]
+	if s.segment != ownBridge || s.named {
+		return false
+	}
+	for origin, p := range m.unnamedClosed {
+		hasItNow := origin == network && !p.waits
+		isConcerned := slices.Contains(p.containers, name) || s.dockerIPAM // With Docker's IPAM, weft learns no names.
+		if isConcerned && !hasItNow && strings.Contains(refusal.Error(), "`weft policy forget "+origin+"`") {
+			return true
+		}
+	}
+	return false
+}
+
+// judgeJoin judges the outcome of a container's attempt to join networks. refusal is nil if it has succeeded.
+func (r *runner) judgeJoin(refusal error, name string, networks ...string) error {
+	m := r.model
+	defer m.noteCopiedPolicies(name, networks)
+	for _, network := range networks {
+		if refusal == nil && r.way != Pinned && m.mustWait(name, network) { // The pinned way has no Compose project.
+			return violationf(closedStaysClosed, "%s runs on %s without the policy that it had there", name, network)
+		}
+		if refusal != nil && m.mayWait(name, network, refusal) {
+			r.excused++
+			return nil
+		}
+	}
+	if refusal != nil {
+		return r.judgeRefusal(refusal, name, networks...)
+	}
+	return nil
+}
+
+// noteCopiedPolicies follows a container to networks whose options may have the rules of its waiting policy, which ends
+// the wait.
+func (m *model) noteCopiedPolicies(name string, networks []string) {
+	if !slices.ContainsFunc(networks, func(network string) bool { return catalog[network].closed }) {
 		return
 	}
-	for _, network := range c.networks {
-		if m.homes[name] == "" {
-			m.homes[name] = network
-		}
-		if m.homes[name] != network {
-			m.homes[name] = severalNetworks
-		}
-		if n := m.networks[network]; n.segment == ownBridge && !n.closed && !n.byCommand {
-			n.maybeClosed = true
-		}
+	for _, p := range m.unnamedClosed {
+		p.mayBeGone = p.mayBeGone || slices.Contains(p.containers, name)
 	}
-}
-
-// mayBeRefused reports whether weft may be unable to tell which network of a container gets a saved policy.
-func (m *model) mayBeRefused(name string) bool { return m.homes[name] == severalNetworks }
-
-// unlessMaybeClosed weakens the verdict for an open path if its network may have got a saved policy.
-func (m *model) unlessMaybeClosed(network string, open verdict) verdict {
-	if m.networks[network].maybeClosed {
-		return mayBeOpen
-	}
-	return open
 }

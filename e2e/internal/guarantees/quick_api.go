@@ -42,7 +42,10 @@ func (q *quickEngine) listNetworks() []object {
 		if n.dockerIPAM {
 			ipam["Driver"] = "default"
 		}
-		list = append(list, object{"Id": n.id, "Name": n.name, "Driver": harness.Driver, "Internal": n.internal, "Options": n.options, "IPAM": ipam})
+		list = append(list, object{
+			"Id": n.id, "Name": n.name, "Driver": harness.Driver, "Internal": n.internal, "Options": n.options, "IPAM": ipam,
+			"Labels": composeLabels,
+		})
 	}
 	return list
 }
@@ -61,7 +64,10 @@ func (q *quickEngine) listContainers() []object {
 		if c.sandbox == nil {
 			state = "exited"
 		}
-		list = append(list, object{"Id": c.id, "Names": []string{"/" + c.name}, "State": state, "NetworkSettings": object{"Networks": networks}})
+		list = append(list, object{
+			"Id": c.id, "Names": []string{"/" + c.name}, "State": state, "NetworkSettings": object{"Networks": networks},
+			"Labels": composeLabels,
+		})
 	}
 	return list
 }

@@ -60,6 +60,12 @@ func (q *quickEngine) removeNetwork(name string) {
 	delete(q.networks, name)
 }
 
+// removeNetworkUnnoticed removes a network while the plugin is dead. Docker ignores that its calls fail.
+func (q *quickEngine) removeNetworkUnnoticed(name string) {
+	delete(q.networks, name)
+	q.killPlugin()
+}
+
 // allocateSubnet requests a pool and its gateway, and returns them as CreateNetwork has them.
 func (q *quickEngine) allocateSubnet(n *quickNetwork, p *quickPool, subnet, gateway string, skipGateway bool) ([]object, error) {
 	space, err := q.requestPool(n, p, subnet)

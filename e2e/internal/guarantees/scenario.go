@@ -34,7 +34,7 @@ func (w Way) canPlay(e Event) bool {
 	if e.setsDate() {
 		return w == Quick || w == Cluster
 	}
-	return w == Quick || !e.needsClock()
+	return w == Quick || !e.needsClock() && !e.needsQuickEngine()
 }
 
 // scenario says which histories there are.

@@ -191,7 +191,7 @@ func (e *Engine) SetPolicy(tb testing.TB, network, policy string) {
 	}
 }
 
-// ForgetPolicies deletes the policies that removed networks have left, so that they do not return in a later test.
+// ForgetPolicies deletes the policies that removed networks have left, so that they stop no container of a later test.
 func (e *Engine) ForgetPolicies(tb testing.TB) {
 	tb.Helper()
 	for _, plugin := range e.plugins(tb) {

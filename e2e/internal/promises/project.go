@@ -74,6 +74,10 @@ func (s *Site) defineNetwork(t *testing.T, c Case, number int) object {
 	t.Helper()
 	options := map[string]string{}
 	maps.Copy(options, c.options)
+	if c.setLater != "" {
+		options["policy_name"] = c.Title()
+		s.setPolicy(t, c, firstNamedPolicy, "--create")
+	}
 	subnets := []object{{"subnet": fmt.Sprintf("10.%d.0.0/24", number)}, {"subnet": fmt.Sprintf("fd00:%d::/64", number)}}
 	switch link := fmt.Sprint("side", number); c.Mode {
 	case Bridge:

@@ -47,7 +47,7 @@ type Restriction struct {
 	Modes    []Mode // the modes that accept it
 	internal bool
 	options  map[string]string
-	setLater string // a policy for weft policy set
+	setLater string // a policy for weft policy set; the network names it, and first has firstNamedPolicy
 	ipv4Only bool
 
 	closed, open []Kind
@@ -82,7 +82,7 @@ var Restrictions = []Restriction{
 		closed: slices.Concat(outward, external, kinds(toHost, fromHost, toSibling)),
 	},
 	{
-		Name: "closed-later", Modes: withPolicies, setLater: "policy=closed\n", options: map[string]string{"deny": "* -> * udp 9"},
+		Name: "closed-later", Modes: withPolicies, setLater: "policy=closed\n",
 		closed: kinds(fromInternet, fromLAN, fromHost, toSibling), open: outward,
 	},
 	{

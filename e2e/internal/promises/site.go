@@ -3,7 +3,6 @@
 package promises
 
 import (
-	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -147,18 +146,25 @@ func (s *Site) adminSocket(t *testing.T) string {
 	return filepath.Join(s.engine.State(t), "admin.sock")
 }
 
+// firstNamedPolicy closes nothing that the test tries, but gives an overlay egress=driver.
+const firstNamedPolicy = "deny * -> * udp 9\n"
+
 func (s *Site) setPolicies(t *testing.T) {
 	t.Helper()
 	for _, c := range s.cases {
-		if c.setLater == "" {
-			continue
+		if c.setLater != "" {
+			s.setPolicy(t, c, c.setLater)
 		}
-		file := filepath.Join(s.engine.Dir, c.Title()+".policy")
-		if err := os.WriteFile(file, []byte(c.setLater), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if out, err := s.command(s.adminSocket(t), "policy", "set", fmt.Sprint(project, "_", c.Title()), file); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
+	}
+}
+
+func (s *Site) setPolicy(t *testing.T, c Case, policy string, flags ...string) {
+	t.Helper()
+	file := filepath.Join(s.engine.Dir, c.Title()+".policy")
+	if err := os.WriteFile(file, []byte(policy), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := s.command(s.adminSocket(t), append([]string{"policy", "set", c.Title(), file}, flags...)...); err != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
 }
