@@ -43,6 +43,7 @@
 //
 //  1. Driver.change: creates and deletes networks one at a time, because objects that networks
 //     share (the hook, an existing bridge) may only go with the last network. Repair holds it too.
+//     Only the lock of a recording on request comes before it.
 //  2. network.mu: calls about one endpoint hold it for reading. So a hundred of them can wait for
 //     the kernel in parallel (deleting a veth pair waits 17 ms for a grace period), and none waits
 //     for another network's write to disk. Create, delete and repair hold it for writing. Repair

@@ -322,10 +322,6 @@ func TestWaitEnds(t *testing.T) {
 			r.clock.pass(time.Hour)
 		},
 		"by another policy": func(r *projectRig) { r.set("shop", onlyPort81) },
-		"by the same rules in the options": func(r *projectRig) {
-			r.down("shop")
-			r.up("shop", 5, port80Options)
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := closedShop(t, true, 5, "")
@@ -338,15 +334,37 @@ func TestWaitEnds(t *testing.T) {
 	}
 }
 
-func TestAnotherProjectWithSameRulesEndsNoWait(t *testing.T) {
+func TestNetworkWithSameRulesRunsAndEndsNoWait(t *testing.T) {
 	for _, hasNames := range []bool{true, false} {
 		r := closedShop(t, hasNames, 5, "")
 		r.down("shop")
-		r.up("blog", 6, port80Options)
-		r.run("blog-web-1", "blog")
+		r.up("shop_front", 6, port80Options)
+		r.run("shop-web-1", "shop_front")
 		r.up("shop", 5, "")
 		r.wantStop("shop-web-1", "shop")
 	}
+}
+
+func TestPolicyOfLongIdleNetworkWaitsAfterItsRemoval(t *testing.T) {
+	r := closedShop(t, true, 5, "")
+	r.stopAll("shop")
+	r.restart()
+	r.up("blog", 6, "")
+	r.clock.pass(2 * storedpolicy.WaitTime)
+	r.run("shop-web-1", "shop")
+	r.down("shop")
+	r.up("shop", 5, "")
+	r.wantStop("shop-web-1", "shop")
+}
+
+func TestForgottenPolicyOfMissedRemovalStaysForgotten(t *testing.T) {
+	r := closedShop(t, true, 5, "")
+	waysToGo["while the plugin is stopped"](r)
+	r.succeeds(r.d.stored.Forget(t.Context(), "shop"))
+	r.restart()
+	r.up("shop", 6, "")
+	r.run("shop-web-1", "shop")
+	r.wantWaiting()
 }
 
 func TestOpenAndHandMadePoliciesStopNobody(t *testing.T) {
@@ -405,19 +423,22 @@ func TestKeptPolicyIsFoundByNameAndOutranksNoOther(t *testing.T) {
 		r.down("shop")
 		r.up("shop", 5, namesShop)
 		r.wantPolicy("shop", want)
-		if n, _ := r.d.networkRecord(r.ids["shop"]); n.PolicySet != 1 {
-			t.Errorf("the policy has the timestamp %d, want 1", n.PolicySet)
+		if n, _ := r.d.networkRecord(r.ids["shop"]); n.PolicySet != record.ProvisionalPolicy {
+			t.Errorf("the policy has the timestamp %d, and is not provisional", n.PolicySet)
 		}
 	}
 }
 
-func TestPolicyOfNamesakeReplacesNoPolicyInUse(t *testing.T) {
+func TestPolicyOfNamesakeReplacesNoNamedPolicy(t *testing.T) {
 	r := namedShop(t)
 	named := r.ids["shop"]
 	r.up("shop", 6, "")
+	namesake := r.ids["shop"]
 	r.set("shop", allOpen)
 	r.ids["shop"] = named
 	r.down("shop")
+	r.ids["shop"] = namesake
+	r.set("shop", allOpen)
 	r.up("shop", 5, namesShop)
 	r.wantPolicy("shop", onlyPort80)
 }
@@ -446,4 +467,17 @@ func TestSwarmNetworkReturnsToNodeWithItsPolicy(t *testing.T) {
 	r.wantWaiting()
 	r.upAs(swm1, "shop", 5, port81Options)
 	r.wantPolicy("shop", onlyPort80)
+}
+
+func TestUpdateThatRemovesPolicyNameStopsNobodyLater(t *testing.T) {
+	r := namedShop(t)
+	x, err := r.d.ExportNetwork(t.Context(), handover.ExportRequest{Network: r.ids["shop"], Removing: true})
+	r.succeeds(err)
+	r.down("shop")
+	r.up("shop", 5, "")
+	r.succeeds(r.d.ImportNetwork(t.Context(), handover.ImportRequest{Network: r.ids["shop"], State: x.State}))
+	r.wantPolicy("shop", onlyPort80)
+	r.down("shop")
+	r.up("blog", 6, "")
+	r.run("", "blog")
 }

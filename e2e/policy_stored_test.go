@@ -112,6 +112,7 @@ func TestPolicyOutlastsComposeDownOnlyByName(t *testing.T) {
 	shop.down()
 	wiki.up("")
 	shop.wantUpRefused(`deny: "* -> host tcp 22"`)
+	u.awaitsOutput("weft policy show shop_default", "# allow any -> * tcp 80")
 	wiki.wantOpen()
 
 	t.Log("a container with a reused name brings no policy to another network")
@@ -137,8 +138,13 @@ func TestPolicyOutlastsComposeDownOnlyByName(t *testing.T) {
 	shop.up(named)
 	shop.wantOnlyPort80()
 
-	t.Log("once the policy is forgotten, the file decides")
+	t.Log("a leftover of that name does not replace a file's rules")
 	shop.down()
+	shop.compose("policy: closed")
+	u.awaitsOutput("weft policy init -f shop.yaml --yes", "is not in effect there", "weft policy forget shop_default")
+	u.runs("weft policy forget shop_default")
+
+	t.Log("once the policy is forgotten, the file decides")
 	shop.up("")
 	u.runs(set)
 	shop.down()
@@ -214,8 +220,7 @@ func TestUpgradeKeepsSetAndSavedPolicies(t *testing.T) {
 	replacePluginFiles(t, hosts[0], harness.Suite.Bundle)
 	running.wantOnlyPort80()
 	removed.wantUpRefused("")
-	removed.down()
-	removed.up("policy_name: removed_default")
+	u.runs("weft policy init -f removed.yaml --yes; docker compose -f removed.yaml up -d --force-recreate")
 	removed.wantOnlyPort80()
 	u.runs("weft policy init -f running.yaml --yes; docker compose -f running.yaml down; docker compose -f running.yaml up -d")
 	running.wantOnlyPort80()

@@ -133,3 +133,10 @@ func TestPolicySetOnAnotherHostIsAdopted(t *testing.T) {
 		}
 	})
 }
+
+func TestProvisionalPolicyReplacesNoOptionsOfOtherHosts(t *testing.T) {
+	initialized := record.Network{PolicySet: record.ProvisionalPolicy, Options: record.Options{PolicyName: "shop"}}
+	if policyOf(initialized).After(cluster.Policy{Text: "policy=closed\n"}) {
+		t.Error("the open policy of a file on one host opens the others")
+	}
+}

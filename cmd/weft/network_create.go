@@ -113,13 +113,6 @@ func (p program) runCreate(ctx context.Context, c create.Command, d networkDrive
 	c.Networks = e.Networks
 	c.Policies = d.policies
 	c.StoredPolicies = d.storedPolicies
-	c.NetworkID = func(ctx context.Context, name string) (string, error) {
-		var found []engine.Network
-		if _, err := client.Inspect(ctx, engine.Networks, []string{name}, &found); err != nil || len(found) == 0 {
-			return "", err
-		}
-		return found[0].ID, nil
-	}
 	c.EngineConfig, c.EngineConfigErr = client.ReadConfig(ctx)
 	c.Warn = p.settingsHost(client, c.Runner).Warn
 	c.Sudo = p.sudo()

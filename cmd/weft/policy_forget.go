@@ -42,8 +42,15 @@ func (p program) forgetPolicy(ctx context.Context, find func() (string, error), 
 	if err != nil {
 		return err
 	}
-	if target.network == nil || target.network.Set.IsZero() {
-		return p.deleteStoredPolicy(ctx, find, word, target.network != nil)
+	list, err := p.storedPolicies(ctx, find, daemon.StoredPolicyRequest{})
+	if err != nil {
+		return err
+	}
+	waits := slices.ContainsFunc(list, func(s status.StoredPolicy) bool {
+		return s.Name == word && s.Waits && target.network != nil && s.Network != target.network.ID
+	})
+	if waits || target.network == nil || target.network.Set.IsZero() {
+		return p.deleteStoredPolicy(ctx, find, list, word, target.network != nil)
 	}
 	n := *target.network
 	e, err := p.queryNetworks(ctx)
@@ -53,7 +60,7 @@ func (p program) forgetPolicy(ctx context.Context, find func() (string, error), 
 	at := slices.IndexFunc(e.Networks, func(o engine.Network) bool { return o.ID == n.ID })
 	switch {
 	case at < 0: // The plugin has missed the network's removal.
-		return p.deleteStoredPolicy(ctx, find, word, false)
+		return p.deleteStoredPolicy(ctx, find, list, word, false)
 	case n.PolicyName != "":
 		return fmt.Errorf("network %s: has policy_name=%s, and no other policy to return to; to change its rules, run `%sweft policy set %[1]s FILE`",
 			n.Title(), n.PolicyName, p.sudo())
@@ -116,11 +123,7 @@ func (p program) printOpenings(n matrix.Network, ofOptions policy.Policy) error 
 
 // deleteStoredPolicy deletes the policy with a name, or that of the removed network with that short ID. isNetwork is set if
 // a network has the name.
-func (p program) deleteStoredPolicy(ctx context.Context, find func() (string, error), word string, isNetwork bool) error {
-	list, err := p.storedPolicies(ctx, find, daemon.StoredPolicyRequest{})
-	if err != nil {
-		return err
-	}
+func (p program) deleteStoredPolicy(ctx context.Context, find func() (string, error), list []status.StoredPolicy, word string, isNetwork bool) error {
 	out := terminal.Writer{Writer: p.out}
 	at := slices.IndexFunc(list, func(s status.StoredPolicy) bool { return s.Name == word || terminal.Short(s.Network) == word })
 	if at < 0 {
@@ -132,7 +135,7 @@ func (p program) deleteStoredPolicy(ctx context.Context, find func() (string, er
 	if _, err := p.storedPolicies(context.WithoutCancel(ctx), find, req); err != nil { // An interrupt must not hide the deletion.
 		return err
 	}
-	_, err = fmt.Fprintf(out, "policy %s: deleted on this host; it was:\n%s", stored.Name, stored.Policy)
+	_, err := fmt.Fprintf(out, "policy %s: deleted on this host; it was:\n%s", stored.Name, stored.Policy)
 	return err
 }
 

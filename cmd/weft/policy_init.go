@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
+	"github.com/weftnet/weft/internal/terminal"
 )
 
 // policyInit implements `weft policy init`.
@@ -52,16 +53,22 @@ func (s projectPolicies) InEffect(ctx context.Context, network string, vni uint3
 	if err != nil {
 		return migrate.KeptPolicy{}, err
 	}
+	if i := slices.IndexFunc(stored, func(x status.StoredPolicy) bool { return waitsUnderStandIn(x, vni) }); i >= 0 {
+		return migrate.KeptPolicy{}, fmt.Errorf("network %s: the policy %s of a removed network may be its own; if so, write `policy_name: %[2]s` "+
+			"into its driver_opts; if not, run `%sweft policy forget %[2]s`, which deletes it", network, stored[i].Name, s.p.sudo())
+	}
 	running := slices.IndexFunc(networks, func(n matrix.Network) bool { return n.Name == network })
 	kept := slices.IndexFunc(stored, func(x status.StoredPolicy) bool { return x.Name == network })
-	switch {
-	case kept >= 0 && stored[kept].InUse && running >= 0 && stored[kept].Network != networks[running].ID:
-		return migrate.KeptPolicy{}, fmt.Errorf("network %s: another network has a policy of that name; see `weft policy show`", network)
-	case kept >= 0 && (running < 0 || stored[kept].Waits):
-		rules, err := policy.Parse(stored[kept].Policy)
-		return migrate.KeptPolicy{Policy: rules}, err
-	case running >= 0:
+	if running >= 0 && (kept < 0 || stored[kept].Network == networks[running].ID) {
 		return s.ofNetwork(networks[running])
+	}
+	if kept >= 0 {
+		rules, err := policy.Parse(stored[kept].Policy)
+		if err == nil && !stored[kept].Waits && (running >= 0 || !rules.Equal(ofFile)) {
+			err = fmt.Errorf("network %s: a stored policy has that name, and is not in effect there; "+
+				"if no network needs it, delete it with `%sweft policy forget %[1]s`, and repeat this command", network, s.p.sudo())
+		}
+		return migrate.KeptPolicy{Policy: rules}, err
 	}
 	req := daemon.StoredPolicyRequest{Action: daemon.PutProvisionalPolicy, Name: network, Policy: ofFile.String()}
 	store := func(ctx context.Context) error {
@@ -69,6 +76,11 @@ func (s projectPolicies) InEffect(ctx context.Context, network string, vni uint3
 		return err
 	}
 	return migrate.KeptPolicy{Policy: ofFile, Store: store}, nil
+}
+
+// waitsUnderStandIn reports whether a policy waits, and the plugin has not learnt the name of its network.
+func waitsUnderStandIn(p status.StoredPolicy, vni uint32) bool {
+	return p.RefusesContainers && (p.Name == terminal.Short(p.Network) || p.Name == fmt.Sprint("vni-", vni))
 }
 
 func (s projectPolicies) ofNetwork(n matrix.Network) (migrate.KeptPolicy, error) {

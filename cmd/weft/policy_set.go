@@ -148,8 +148,12 @@ func lifetimeNote(n matrix.Network, h hoststatus.Host, p policy.Policy) string {
 	}
 	ofCompose := h.Networks[at].PolicyOverridesCompose
 	lifetime := "this policy ends with the network"
-	if ofCompose && !p.Zero() {
+	switch {
+	case p.Zero():
+	case ofCompose:
 		lifetime = "after `docker compose down`, `up` stops because the file lacks this policy"
+	case n.VNI != 0:
+		lifetime = "once no host has the network, a new one with its VNI refuses containers"
 	}
 	return fmt.Sprintf("# %s; to make it last, %s\n", lifetime, remedy.NamePolicy(n.Title(), h.Networks[at].PolicyStoredAs, ofCompose))
 }

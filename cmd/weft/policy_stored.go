@@ -97,6 +97,18 @@ func (p program) checkPeersNamePolicies(ctx context.Context, find func() (string
 		network, strings.Join(s.Outdated, ", "))
 }
 
+// showWaitingPolicy prints, as comments, the policy that a removed network with this name has left.
+func (p program) showWaitingPolicy(ctx context.Context, find func() (string, error), name string) error {
+	list, _ := p.storedPolicies(ctx, find, daemon.StoredPolicyRequest{}) // The plugin may be older than the command.
+	at := slices.IndexFunc(list, func(s status.StoredPolicy) bool { return s.Name == name && s.Waits })
+	if at < 0 {
+		return nil
+	}
+	lines := strings.ReplaceAll(strings.TrimSpace(list[at].Policy), "\n", "\n# ")
+	_, err := fmt.Fprintf(terminal.Writer{Writer: p.dataOut()}, "\n# a removed network of this name has left this policy; see `weft status`\n# %s\n", lines)
+	return err
+}
+
 // listStoredPolicies implements `weft policy show` without a network.
 func (p program) listStoredPolicies(ctx context.Context, find func() (string, error), asJSON bool) error {
 	list, err := p.storedPolicies(ctx, find, daemon.StoredPolicyRequest{})

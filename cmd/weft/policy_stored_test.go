@@ -147,3 +147,16 @@ func TestPolicyForgetNamesOpenedPathsAndAsks(t *testing.T) {
 	x.wantOutput(0, "# from the options of the network", "policy", "show", "shop")
 	x.wantOutput(0, "has no stored policy", "policy", "show")
 }
+
+func TestPolicyForgetDeletesWaitingPolicyBesideNamesakeWithAnother(t *testing.T) {
+	t.Parallel()
+	x := newProjectHost(t)
+	x.up("blog", 7, "")
+	x.setPolicy("blog", "policy=closed")
+	x.down("blog")
+	x.up("shop", 6, "")
+	x.setPolicy("shop", "policy=closed")
+	x.down("shop")
+	x.up("shop", 6, `"com.docker.network.generic":{"policy_name":"blog"}`)
+	x.wantOutput(0, "policy shop: deleted", "policy", "forget", "shop")
+}

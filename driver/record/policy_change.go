@@ -59,3 +59,7 @@ func (n *Network) ChangePolicy(c PolicyChange) {
 
 // PolicyByCommand reports whether the policy comes from `weft policy set`, and not from the network's options.
 func (n Network) PolicyByCommand() bool { return n.PolicySet != 0 && !n.PolicyReleased }
+
+// ProvisionalPolicy is the timestamp of a policy that `weft policy init` has taken from a network's options. Like those, it
+// holds only on this host, and any policy that was set replaces it.
+const ProvisionalPolicy = 1

@@ -36,7 +36,7 @@ func SetPolicyWith(sudo, network, policy string) string {
 // KeepOrDropPolicy returns the choices for a policy of `weft policy set` that a network's options do not name. It ends
 // with a command.
 func KeepOrDropPolicy(name string) string {
-	return "to keep it, create the network again with `policy_name: " + name + "` in place of its own rules; " +
+	return "to keep it, run `weft policy init` in the network's Compose project, or create it again with the option `policy_name: " + name + "`; " +
 		"to drop it, which opens what it closed, run `weft policy forget " + name + "`"
 }
 

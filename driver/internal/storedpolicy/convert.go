@@ -192,8 +192,8 @@ func (r earlierRecord) hasReturned() bool {
 }
 
 func (r earlierRecord) origin() Origin {
-	if r.Project == "" {
-		return Origin{HandMade: true}
+	if r.Project == "" { // The two fields were written together, and not before 1.4.0.
+		return Origin{HandMade: r.Name != ""}
 	}
 	u := unnamed{Project: r.Project}
 	return Origin{Containers: slices.DeleteFunc(slices.Sorted(maps.Keys(r.Containers)), u.hasContainer)}

@@ -35,7 +35,7 @@ func (t *Table) Take(n *record.Network) error {
 // be the later one.
 func (t *Table) Complete(n *record.Network) error {
 	x, found := t.of(n.ID)
-	if !found || n.Pending {
+	if !found || n.Pending || x.Set < n.PolicySet {
 		return nil
 	}
 	c, err := x.change(x.name)
@@ -98,8 +98,8 @@ func (t *Table) isFree(name string, n record.Network, local bool) bool {
 	switch {
 	case !found, e.Network == n.ID:
 		return true
-	case e.Unnamed == nil && t.Holder(name) != "":
-		return false
+	case e.Unnamed == nil:
+		return t.Holder(name) == "" && e.VNI != 0 && e.VNI == n.Options.VNI
 	}
 	return local || e.VNI == n.Options.VNI
 }
@@ -167,14 +167,14 @@ func (t *Table) DropReplaced(ctx context.Context, n record.Network) error {
 	return nil
 }
 
-// HandOver gives a network the policy's name and origin from the networks that `weft network update` has removed for it.
-// It returns that name, or "".
+// HandOver gives a network without policy_name the stored policy of those that `weft network update` has removed for it.
+// It returns that policy's name, or "".
 func (t *Table) HandOver(ctx context.Context, predecessors []string, id string) (string, error) {
 	t.writing.Lock()
 	defer t.writing.Unlock()
 	for _, x := range t.matching(func(x named) bool { return slices.Contains(predecessors, x.Network) }) {
-		if x.Unnamed == nil {
-			return x.name, nil
+		if x.Unnamed == nil { // The update has removed policy_name. It refuses the networks of Compose.
+			x.Unnamed = &unnamed{HandMade: true}
 		}
 		x.Network = id
 		return x.name, t.saveLocked(ctx, x.name, x.inUse())

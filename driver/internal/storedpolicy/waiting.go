@@ -116,7 +116,7 @@ func (t *Table) NoteNewNetwork(ctx context.Context, n record.Network, others Net
 	t.writing.Lock()
 	defer t.writing.Unlock()
 	for _, x := range t.matching(func(x named) bool { return x.mayRefuse() && x.VNI == n.Options.VNI && x.Network != n.ID }) {
-		if others.IsInDocker(ctx, x.Network) || !x.closesSomething() {
+		if !x.closesSomething() || others.IsInDocker(ctx, x.Network) {
 			continue
 		}
 		if x.Removed.IsZero() {
@@ -131,7 +131,13 @@ func (t *Table) NoteNewNetwork(ctx context.Context, n record.Network, others Net
 }
 
 // Concerns reports whether [Table.Admit] has anything to do for a network. It never waits for the disk.
-func (t *Table) Concerns(id string) bool { return len(t.concerning(id)) > 0 }
+func (t *Table) Concerns(n record.Network) bool { return len(t.concerning(n.ID)) > 0 || t.lacks(n) }
+
+// lacks reports whether the policy of a network has expired, because weft wrongly took the network for removed.
+func (t *Table) lacks(n record.Network) bool {
+	_, found := t.get(n.PolicyStoredAs)
+	return n.PolicyStoredAs != "" && !found
+}
 
 func (t *Table) concerning(id string) []named {
 	return t.matching(func(x named) bool {
@@ -144,6 +150,9 @@ func (t *Table) concerning(id string) []named {
 func (t *Table) Admit(ctx context.Context, n Network, container string) error {
 	t.writing.Lock()
 	defer t.writing.Unlock()
+	if t.lacks(n.Network) {
+		return t.saveLocked(ctx, n.PolicyStoredAs, t.entryFor(n, nil))
+	}
 	for _, x := range t.concerning(n.ID) {
 		if err := t.admitLocked(ctx, x, n, container); err != nil {
 			return err
@@ -158,25 +167,18 @@ func (t *Table) admitLocked(ctx context.Context, x named, n Network, container s
 		return t.saveLocked(ctx, x.name, x.inUse())
 	}
 	u := x.Unnamed
-	isSuccessor := x.VNI != 0 || u.Place.hasSubnetOf(n)
-	mayBeSuccessor := isSuccessor || u.Place.hasOptionsOf(n)
+	mayBeSuccessor := x.VNI != 0 || u.Place.hasSubnetOf(n) || u.Place.hasOptionsOf(n)
 	if x.VNI == 0 && container != "" && u.Project != "" {
-		isSuccessor = u.hasContainer(container)
-		mayBeSuccessor = isSuccessor
+		mayBeSuccessor = u.hasContainer(container)
 	}
 	if !mayBeSuccessor || n.PolicySet >= x.Set { // The user has since decided about this network.
 		return nil
 	}
 	waiting, err := x.change(x.name)
-	switch {
-	case err != nil:
+	if err != nil || n.Options.Policy.Equal(waiting.Policy) { // The policy goes on waiting: this may be another network.
 		return err
-	case !n.Options.Policy.Equal(waiting.Policy):
-		return fmt.Errorf("this network may replace the removed %s, which had a policy of `weft policy set`; %s", x.name, remedy.KeepOrDropPolicy(x.name))
-	case isSuccessor: // The user has copied the policy into the options.
-		return t.deleteLocked(ctx, x.name)
 	}
-	return nil
+	return fmt.Errorf("this network may replace the removed %s, which had a policy of `weft policy set`; %s", x.name, remedy.KeepOrDropPolicy(x.name))
 }
 
 // hasContainer reports whether a container's name is one of the Compose project's.

@@ -96,7 +96,6 @@ func (m *model) mayWait(name, network string, refusal error) bool {
 // judgeJoin judges the outcome of a container's attempt to join networks. refusal is nil if it has succeeded.
 func (r *runner) judgeJoin(refusal error, name string, networks ...string) error {
 	m := r.model
-	defer m.noteCopiedPolicies(name, networks)
 	for _, network := range networks {
 		if refusal == nil && r.way != Pinned && m.mustWait(name, network) { // The pinned way has no Compose project.
 			return violationf(closedStaysClosed, "%s runs on %s without the policy that it had there", name, network)
@@ -110,15 +109,4 @@ func (r *runner) judgeJoin(refusal error, name string, networks ...string) error
 		return r.judgeRefusal(refusal, name, networks...)
 	}
 	return nil
-}
-
-// noteCopiedPolicies follows a container to networks whose options may have the rules of its waiting policy, which ends
-// the wait.
-func (m *model) noteCopiedPolicies(name string, networks []string) {
-	if !slices.ContainsFunc(networks, func(network string) bool { return catalog[network].closed }) {
-		return
-	}
-	for _, p := range m.unnamedClosed {
-		p.mayBeGone = p.mayBeGone || slices.Contains(p.containers, name)
-	}
 }

@@ -47,8 +47,6 @@ type Command struct {
 	Policies func(ctx context.Context) ([]matrix.Network, error)
 	// StoredPolicies asks it for the policies that it keeps by name.
 	StoredPolicies func(ctx context.Context) ([]status.StoredPolicy, error)
-	// NetworkID asks the engine for the ID of a network that the command has created.
-	NetworkID func(ctx context.Context, name string) (string, error)
 	// SwapsAddresses means that the engine does not say which container an address is for.
 	SwapsAddresses bool
 	// NeedsDNSRoute means that the engine withholds DNS queries, and the plugin lacks DNS_DEFAULT_ROUTE=true.
@@ -195,7 +193,6 @@ func (c Command) createOverlay(ctx context.Context, r Request) error {
 	if err := c.run(ctx, n, c.createStep(n), agree); err != nil || c.Runner.DryRun {
 		return err
 	}
-	c.warnOfOtherPolicy(ctx, r)
 	encryption := "not encrypted"
 	if s.Own != nil && s.Own.Encryption != unencrypted {
 		encryption = "encrypted"

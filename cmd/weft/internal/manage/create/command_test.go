@@ -51,7 +51,6 @@ func testCommand() Command {
 			return steps.Step{Line: steps.Line("docker", args...), Do: func(context.Context) error { return nil }}
 		},
 		ProbeDHCP: func(context.Context, string, bool) error { return nil },
-		NetworkID: func(context.Context, string) (string, error) { return "n1", nil },
 		Policies:  func(context.Context) ([]matrix.Network, error) { return nil, nil },
 	}
 }

@@ -67,29 +67,6 @@ func (c Command) checkPredecessor(ctx context.Context, r Request) error {
 		"in place of any rules; to drop it, which opens what it closed, run `%sweft policy forget %[1]s`", r.given.name, c.Sudo)
 }
 
-// warnOfOtherPolicy warns if a network that the command has created got a policy of `weft policy set` instead of the
-// requested one, from another host.
-func (c Command) warnOfOtherPolicy(ctx context.Context, r Request) {
-	asked, err := record.PolicyOf(r.given.options)
-	if err != nil || !r.hasPolicy() {
-		return
-	}
-	name := r.given.name
-	id, err := c.NetworkID(ctx, name)
-	if err != nil {
-		return
-	}
-	n, found, _ := c.policyInEffect(ctx, id) // Only root may ask, and the network exists either way.
-	if !found {
-		return
-	}
-	if command := c.setPolicyCommand(name, n, asked); command != "" {
-		warning := fmt.Sprintf("%s has the policy of an earlier `weft policy set`, not that of your options; to apply yours%s: %s",
-			name, r.whereChanged(), command)
-		c.Warn(c.installation(r).Adapt(warning))
-	}
-}
-
 func (c Command) policyInEffect(ctx context.Context, id string) (n matrix.Network, found bool, err error) {
 	list, err := c.Policies(ctx)
 	at := slices.IndexFunc(list, func(n matrix.Network) bool { return n.ID == id })

@@ -3,7 +3,6 @@ package create
 import (
 	"context"
 	"errors"
-	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/driver/policy/matrix"
@@ -79,22 +78,6 @@ func TestFirstPolicyOfExistingOverlayNeedsDriverEgress(t *testing.T) {
 	c = withPolicy(c, matrix.Network{Policy: "policy=open", EngineEgress: true})
 	expect(t, c, Flags{Overlay: true, Options: []string{"policy=closed"}}, "weft network update blue -o egress=driver && printf")
 	expect(t, c, Flags{Overlay: true, Options: []string{"deny=a -> b"}}, "to change it on all hosts: printf")
-}
-
-func TestNewOverlayWarnsOfPolicyThatWasSet(t *testing.T) {
-	for inEffect, want := range map[string]string{
-		"policy=closed": "",
-		"policy=open": "blue has the policy of an earlier `weft policy set`, not that of your options; " +
-			`to apply yours on all hosts: printf '%s\n' 'policy=closed' | weft policy set blue -`,
-	} {
-		var warnings []string
-		c := withPolicy(clustered(advertised("10.44.0.0/16", "blue/A")), matrix.Network{Policy: inEffect})
-		c.Warn = func(line string) { warnings = append(warnings, line) }
-		expect(t, c, Flags{Overlay: true, Options: []string{"policy=closed"}}, "Created blue", "error: <nil>")
-		if got := strings.Join(warnings, "\n"); got != want {
-			t.Errorf("with %s, the warnings are %q, want %q", inEffect, got, want)
-		}
-	}
 }
 
 func TestNewOverlayNamesHostsWithAnotherPolicy(t *testing.T) {

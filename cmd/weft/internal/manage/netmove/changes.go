@@ -168,6 +168,9 @@ func (c Changes) describe(from network) (lines []string) {
 			lines = append(lines, fmt.Sprintf("Sets: %s=%s instead of %s", key, now, old))
 		}
 	}
+	if name := c.Options[record.OptionPolicyName]; name != "" {
+		lines = append(lines, "The stored policy "+name+" replaces the present rules, which may open paths.")
+	}
 	switch {
 	case !c.changesIPv6(from):
 	case from.EnableIPv6:
