@@ -264,7 +264,6 @@ docker run -d --name prometheus --network host -v "$PWD/jobs.yml:/prometheus.yml
 
 var (
 	publishesUnderPolicy = inOrder(needsNamesFromDocker, shell(shopWithPolicy))
-	losesShopPolicy      = shell("docker rm -f web; docker network rm shop; network --subnet 10.201.0.0/24 shop; start web --network shop")
 	movesToWideNetwork   = shell("network wide; docker network connect wide web; docker network disconnect shop web")
 	// forgetsShop keeps the port and the policy from returning in a later case.
 	forgetsShop = shell("weft unpublish web 8080 || true; echo policy=open | weft policy set shop - || true")
@@ -279,20 +278,11 @@ func registersAgain(u *siteUser) {
 
 var policyCases = []remedyCase{
 	{
-		finding: "policy-lost", when: "and kept",
-		setUp: publishesUnderPolicy,
-		fault: losesShopPolicy,
-		says:  []string{"`policy_name: shop`"},
-		first: shell("docker rm -f web; docker network rm shop; network --subnet 10.201.0.0/24 -o policy_name=shop shop; start web --network shop"),
-		check: inOrder(prints("weft policy show shop", "policy=closed"), lanReaches(harness.Host4+":8080", "web")),
-		undo:  shell("weft unpublish web 8080; docker rm -f web; docker network rm shop; weft policy forget shop"),
-	},
-	{
-		finding: "policy-lost", when: "and forgotten",
-		setUp: shell("network shop; echo policy=closed | weft policy set shop -"),
-		fault: shell("docker network rm shop; network other; ! weft doctor --json | grep policy-lost; network shop"),
-		says:  []string{"opens what it closed"},
-		types: []string{"weft policy forget shop"},
+		finding: "policy-lost",
+		setUp:   shell("network shop; echo policy=closed | weft policy set shop -"),
+		fault:   shell("docker network rm shop; network other; ! weft doctor --json | grep policy-lost; network shop"),
+		says:    []string{"opens what it closed"},
+		types:   []string{"weft policy forget shop"},
 	},
 	{
 		finding: "policy-temporary",

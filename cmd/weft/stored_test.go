@@ -245,6 +245,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"2048f66/stored-policies"}, {"2048f66/peers-a", "2048f66/peers-b", "2048f66/peers-joined"},
 		{"2a49770/engine-29.6"},
 		{"3986598/engine-29.6"},
 		{"f16399c/engine-29.6"}, {"f16399c/no-default-route"}, {"f16399c/no-password"}, {"f16399c/saved-policies"},
@@ -495,6 +496,7 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(hoststatus.Host{}, "Version", "Commit", "HostID", "DNSServers", "DHCP", "Cluster", "Refused", "RefusedTotal"),
 		cmpopts.IgnoreFields(status.Status{}, "Drift", "Guard", "Unclaimed"),
 		cmpopts.IgnoreFields(status.Network{}, "Name", "Unchecked"),
+		cmpopts.IgnoreFields(status.Network{}, "LostPolicy", "LostPolicyOf"), // They depend on the name in Docker.
 		cmpopts.IgnoreFields(status.Endpoint{}, "Container", "State", "Refused"),
 		cmpopts.IgnoreFields(poolstatus.Pool{}, "DHCP", "Resting", "Stranded"),
 		cmpopts.IgnoreFields(poolstatus.Pool{}, "OtherBlocks", "PreviousOnly"), // They depend on which hosts have exchanged maps so far.

@@ -84,6 +84,7 @@ func (r *runner) expireRemovedNetworks() {
 			c.static = staticPromise{}
 		}
 	}
+	r.model.doubtUnnamedPolicies()
 	for name, grant := range r.ports {
 		if absent(attachment{name, grant.promisedOn}) {
 			grant.promisedOn = ""

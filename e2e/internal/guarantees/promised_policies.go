@@ -43,9 +43,7 @@ func (m *model) applyToPolicies(e Event) {
 	switch {
 	case m.losesRecords(e):
 		clear(m.namedClosed)
-		for _, p := range m.unnamedClosed {
-			p.mayBeGone = true
-		}
+		m.doubtUnnamedPolicies()
 	case e.Kind == up && n.named:
 		n.closed = m.namedClosed[e.Network]
 		m.namedClosed[e.Network] = n.closed
@@ -56,11 +54,21 @@ func (m *model) applyToPolicies(e Event) {
 	}
 }
 
+func (m *model) doubtUnnamedPolicies() {
+	for _, p := range m.unnamedClosed {
+		p.mayBeGone = true
+	}
+}
+
 func (m *model) setPolicy(e Event) {
 	s := catalog[e.Network]
 	closed := e.Option == policyClosed || e.Option == policyForget && s.closed
 	if n := m.networks[e.Network]; n != nil {
 		n.closed = closed
+	}
+	if p := m.unnamedClosed[e.Network]; p != nil && p.mayBeGone && e.Option == policyForget {
+		p.waits = true // An expired policy cannot be forgotten, and returns if the date is set back.
+		return
 	}
 	delete(m.unnamedClosed, e.Network)
 	switch {

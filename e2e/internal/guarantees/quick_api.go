@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 )
@@ -25,10 +27,14 @@ func (q *quickEngine) weftOutput(input string, args ...string) (string, error) {
 		q.t.Fatal(err)
 	}
 	mux := http.NewServeMux()
-	responses := object{"/version": object{"Version": "29.6.0"}, "/networks": q.listNetworks(), "/containers/json": q.listContainers()}
-	for path, response := range responses {
-		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(response) })
+	answer := func(path string, response func(filters string) any) {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
+			_ = json.NewEncoder(w).Encode(response(r.URL.Query().Get("filters")))
+		})
 	}
+	answer("/version", func(string) any { return object{"Version": "29.6.0"} })
+	answer("/networks", func(string) any { return q.listNetworks() })
+	answer("/containers/json", func(filters string) any { return q.listContainers(filters) })
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: mux}}
 	server.Start()
 	defer server.Close()
@@ -50,9 +56,14 @@ func (q *quickEngine) listNetworks() []object {
 	return list
 }
 
-func (q *quickEngine) listContainers() []object {
+// listContainers knows only the filter for networks.
+func (q *quickEngine) listContainers(filters string) []object {
+	isAsked := func(network string) bool { return strings.Contains(filters, q.networks[network].id) }
 	list := []object{}
 	for _, c := range q.containers {
+		if strings.Contains(filters, `"network"`) && !slices.ContainsFunc(c.networks, isAsked) {
+			continue
+		}
 		networks := object{}
 		for _, name := range c.networks {
 			networks[name] = object{"NetworkID": q.networks[name].id}

@@ -25,7 +25,7 @@ func WriteStoredPolicies(t *testing.T, dir string) {
 	create(t, h.Engine,
 		network{name: "named", args: "--subnet 10.201.0.0/24", options: []string{"policy_name=shop"}, run: []container{{name: "web"}}},
 		network{name: "unnamed", args: "--subnet 10.202.0.0/24"},
-		network{name: "released", args: "--subnet 10.203.0.0/24", options: []string{"mode=overlay", "vni=4242"}},
+		network{name: "released", args: "--subnet 10.203.0.0/24", options: []string{"mode=overlay", "vni=4242", "egress=driver"}},
 	)
 	policyCommand("set", "unnamed", "-")
 	policyCommand("set", "released", "-")
