@@ -25,7 +25,7 @@ func removedOverlay(t *testing.T, options string) *projectRig {
 	})
 	r.up("shop", 1, withVNI(options))
 	r.run("web", "shop")
-	r.set("shop", onlyPort80)
+	r.setShop(onlyPort80)
 	r.stopAll("shop")
 	r.deleteNetwork(r.ids["shop"])
 	return r

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
@@ -214,13 +213,4 @@ func TestSetPolicyKeepsRefusedRemoteEntriesPending(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.idle()
-}
-
-// recreate removes net1, and creates it again with options.
-func (r *rig) recreate(options string) {
-	r.t.Helper()
-	r.clock.pass(time.Second)
-	r.deleteNetwork(net1)
-	r.clock.pass(time.Second)
-	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", options))
 }

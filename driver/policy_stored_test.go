@@ -111,11 +111,10 @@ func (r *projectRig) wantRefusal(container, network string, words ...string) {
 	r.refused("CreateEndpoint", body, words...)
 }
 
-// set sets a policy as the command does for a Compose project that is named like the network's first part.
-func (r *projectRig) set(network, text string) {
+// setShop sets a policy as the command does for the network shop of the Compose project shop.
+func (r *projectRig) setShop(text string) {
 	r.t.Helper()
-	project, _, _ := strings.Cut(network, "_")
-	r.setDescribed(NetworkDescription{Name: network, Project: project, OwnNames: []string{"redis"}}, text)
+	r.setDescribed(NetworkDescription{Name: "shop", Project: "shop", OwnNames: []string{"redis"}}, text)
 }
 
 func (r *projectRig) setDescribed(description NetworkDescription, text string) {
@@ -169,7 +168,7 @@ func closedShop(t *testing.T, hasNames bool, subnet int, options string) *projec
 	r.up("shop", subnet, options)
 	r.run("shop-web-1", "shop")
 	r.restart()
-	r.set("shop", onlyPort80)
+	r.setShop(onlyPort80)
 	return r
 }
 
@@ -181,7 +180,7 @@ func namedShop(t *testing.T) *projectRig {
 	r.up("shop", 5, namesShop)
 	r.wantPolicy("shop", onlyPort81)
 	r.run("shop-web-1", "shop")
-	r.set("shop", onlyPort80)
+	r.setShop(onlyPort80)
 	return r
 }
 
@@ -216,7 +215,7 @@ func TestNamedPolicyOutlivesItsNetwork(t *testing.T) {
 			r.wantPolicy("shop", onlyPort80)
 			r.wantWaiting()
 
-			r.set("shop", onlyPort81)
+			r.setShop(onlyPort81)
 			r.deleteNetwork(old) // A late call takes nothing from the successor.
 			r.refused("CreateNetwork", createNetwork(r.nextID(), "10.7.0.0/24", namesShop), "has the policy shop already")
 			r.down("shop")
@@ -255,7 +254,7 @@ func TestLargeNamedPolicyReturns(t *testing.T) {
 		text += fmt.Sprintf("allow g%d -> g%d tcp %d\n", i%43, (i+1+i/43)%43, 1000+i)
 	}
 	r := namedShop(t)
-	r.set("shop", text)
+	r.setShop(text)
 	r.down("shop")
 	r.up("shop", 5, namesShop)
 	r.wantPolicy("shop", text)
@@ -321,7 +320,7 @@ func TestWaitEnds(t *testing.T) {
 			r.wantStop("shop-web-1", "shop")
 			r.clock.pass(time.Hour)
 		},
-		"by another policy": func(r *projectRig) { r.set("shop", onlyPort81) },
+		"by another policy": func(r *projectRig) { r.setShop(onlyPort81) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := closedShop(t, true, 5, "")
@@ -369,7 +368,7 @@ func TestForgottenPolicyOfMissedRemovalStaysForgotten(t *testing.T) {
 
 func TestOpenAndHandMadePoliciesStopNobody(t *testing.T) {
 	r := closedShop(t, true, 5, port81Options)
-	r.set("shop", allOpen)
+	r.setShop(allOpen)
 	r.up("lab", firstChosen, "")
 	r.setDescribed(NetworkDescription{Name: "lab"}, onlyPort80)
 	r.down("shop", "lab")
@@ -434,11 +433,11 @@ func TestPolicyOfNamesakeReplacesNoNamedPolicy(t *testing.T) {
 	named := r.ids["shop"]
 	r.up("shop", 6, "")
 	namesake := r.ids["shop"]
-	r.set("shop", allOpen)
+	r.setShop(allOpen)
 	r.ids["shop"] = named
 	r.down("shop")
 	r.ids["shop"] = namesake
-	r.set("shop", allOpen)
+	r.setShop(allOpen)
 	r.up("shop", 5, namesShop)
 	r.wantPolicy("shop", onlyPort80)
 }
@@ -461,7 +460,7 @@ func TestUpdatedNetworkTakesOverStoredPolicy(t *testing.T) {
 func TestSwarmNetworkReturnsToNodeWithItsPolicy(t *testing.T) {
 	r := newProjectRig(t)
 	r.upAs(swm1, "shop", 5, port81Options)
-	r.set("shop", onlyPort80)
+	r.setShop(onlyPort80)
 	r.down("shop")
 	r.clock.pass(10 * storedpolicy.WaitTime)
 	r.wantWaiting()

@@ -172,14 +172,16 @@ func (t *Table) DropReplaced(ctx context.Context, n record.Network) error {
 func (t *Table) HandOver(ctx context.Context, predecessors []string, id string) (string, error) {
 	t.writing.Lock()
 	defer t.writing.Unlock()
-	for _, x := range t.matching(func(x named) bool { return slices.Contains(predecessors, x.Network) }) {
-		if x.Unnamed == nil { // The update has removed policy_name. It refuses the networks of Compose.
-			x.Unnamed = &unnamed{HandMade: true}
-		}
-		x.Network = id
-		return x.name, t.saveLocked(ctx, x.name, x.inUse())
+	list := t.matching(func(x named) bool { return slices.Contains(predecessors, x.Network) })
+	if len(list) == 0 {
+		return "", nil
 	}
-	return "", nil
+	x := list[0]
+	if x.Unnamed == nil { // The update has removed policy_name. It refuses the networks of Compose.
+		x.Unnamed = &unnamed{HandMade: true}
+	}
+	x.Network = id
+	return x.name, t.saveLocked(ctx, x.name, x.inUse())
 }
 
 // NoteRemoved records that a network is being removed. It may be repeated.
