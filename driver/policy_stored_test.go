@@ -361,6 +361,7 @@ func TestForgottenPolicyOfMissedRemovalStaysForgotten(t *testing.T) {
 	waysToGo["while the plugin is stopped"](r)
 	r.succeeds(r.d.stored.Forget(t.Context(), "shop"))
 	r.restart()
+	r.succeeds(r.d.stored.Recover(t.Context()))
 	r.up("shop", 6, "")
 	r.run("shop-web-1", "shop")
 	r.wantWaiting()

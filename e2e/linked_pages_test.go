@@ -34,8 +34,15 @@ func TestPagesWorkInTheOrderOfTheirLinks(t *testing.T) {
 		},
 		twoHostsGuide: func() { followRestOfTwoHostsGuide(t, hosts) },
 		vpnGuide:      func() { newVPNReader(t, r.one).followsGuide() },
-		lockDownGuide: func() { newLockDownReader(t, hosts).followsGuide() },
-		backupGuide:   func() { backUpRunningHost(t, r.one) },
+		lockDownGuide: func() {
+			lockDown := newLockDownReader(t, hosts)
+			lockDown.followsGuide()
+			lockDown.client.stop()
+			for _, host := range lockDown.hosts() { // Their DNS queries leave until then.
+				host.types("docker compose restart")
+			}
+		},
+		backupGuide: func() { backUpRunningHost(t, r.one) },
 	}
 	for _, guide := range guidesLinkedFromReadme(t) {
 		if slices.Contains(guidesWithOwnHosts, filepath.Base(guide)) {

@@ -166,17 +166,14 @@ func remediesOfBypassedPolicies(t *testing.T, h sharedHost) (commands []string) 
 	return commands
 }
 
-func TestRestoredPolicyOfAnOverlayLimitsTrafficWithTheOutside(t *testing.T) {
-	harness.OnlyNightly(t, "an engine of its own; in make test-all, see TestOverlayThatWillGetASavedPolicyReservesAGateway")
+func TestNamedPolicyOfAnOverlayLimitsTrafficWithTheOutside(t *testing.T) {
+	harness.OnlyNightly(t, "an engine of its own; in make test-all, see TestOverlayWithNamedPolicyReservesAGateway")
 	t.Parallel()
 	e := harness.NewEngine(t, nil)
 	e.InstallPlugin(t, "UNDERLAY=lan0")
 	e.LAN.Client.Serve(t, "tcp:7000")
-	const overlay = "--subnet 10.44.0.0/24 -o mode=overlay -o vni=4242"
-	e.WeftNetwork(t, "blue", strings.Fields(overlay+" -o egress=driver")...)
-	e.SetPolicy(t, "blue", "policy=closed\negress_policy=none\n")
-	e.Must(t, "network", "rm", "blue")
-	e.WeftNetwork(t, "blue", strings.Fields(overlay)...)
+	typeOnHost(t, e, "echo 'policy=closed; egress_policy=none' | weft policy set --create blue -")
+	e.WeftNetwork(t, "blue", "--subnet", "10.44.0.0/24", "-o", "mode=overlay", "-o", "vni=4242", "-o", "policy_name=blue")
 	e.Run(t, "web", "--network", "blue", "-p", "8080:80")
 	wantClosedToLAN(t, e, "web", "8080")
 }
