@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/weftnet/weft/internal/cluster"
 )
@@ -39,14 +40,33 @@ func (c *Cluster) Survey(ctx context.Context, vni uint32) cluster.Survey {
 			continue
 		}
 		s.Hosts = append(s.Hosts, cluster.SettingsOf(p))
-		if !p.NamesPolicies {
-			s.Outdated = append(s.Outdated, p.Name)
-		}
 		if s.Own != nil && own.DiffersByOptions(p.Policy) {
 			s.OtherPolicy = append(s.OtherPolicy, p.Name)
 		}
 	}
+	s.Outdated = c.outdatedHosts(vni, advertisements)
 	return s
+}
+
+// outdatedHosts returns the names of a network's hosts whose release knows no named policies. For a host that has not
+// answered, its last advertisement counts.
+func (c *Cluster) outdatedHosts(vni uint32, answers []cluster.Advertisement) (names []string) {
+	byHost := map[string]cluster.Advertisement{}
+	for _, k := range c.table.Reports() {
+		if k.Advertisement.VNI == vni {
+			byHost[k.Advertisement.Host] = k.Advertisement
+		}
+	}
+	for _, p := range answers {
+		byHost[p.Host] = p
+	}
+	for _, p := range byHost {
+		if !p.Gone && !p.NamesPolicies {
+			names = append(names, p.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 // missingHost describes a host that should be a member but is not, with a remedy. It returns "" if there is none.
