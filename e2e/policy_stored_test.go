@@ -164,6 +164,9 @@ func TestPolicyOutlastsRemovalThatThePluginMisses(t *testing.T) {
 	shop.up("")
 	shop.runs("echo '" + onlyPort80 + "' | weft policy set shop_default -")
 	first := shop.downWithoutPlugin()
+	if plan := shop.runs("weft policy init -f shop.yaml --dry-run"); !strings.Contains(plan, "allow any -> * tcp 80") {
+		t.Errorf("weft policy init would not keep the policy:\n%s", plan)
+	}
 	shop.wantUpRefused("")
 	shop.down()
 	shop.up(named)
@@ -231,11 +234,17 @@ func TestUpgradeKeepsSetAndSavedPolicies(t *testing.T) {
 	u.webReachesOnly("81", "80")
 	u.at(1).runs("echo 'policy=closed; allow web -> db tcp 82' | " + earlierWeft + " policy set shop -")
 	u.webReachesOnly("82", "81")
-	for _, command := range []string{"weft policy init --yes", "weft policy forget shop --yes"} {
-		if out, err := u.tries(command); err == nil || !strings.Contains(out, "weft on host2 is 1.4.0 or older") {
-			t.Errorf("%s beside the last release: %v\n%s", command, err, out)
+	wantRefusals := func(peer string) {
+		for _, command := range []string{"weft policy init --yes", "weft policy forget shop --yes"} {
+			if out, err := u.tries(command); err == nil || !strings.Contains(out, "weft on host2 is 1.4.0 or older") {
+				t.Errorf("%s beside %s: %v\n%s", command, peer, err, out)
+			}
 		}
 	}
+	wantRefusals("the last release")
+	u.at(1).runs("docker plugin disable -f weft")
+	wantRefusals("a stopped plugin of the last release")
+	u.at(1).runs("docker plugin enable weft")
 
 	replacePluginFiles(t, hosts[1], harness.Suite.Bundle)
 	u.webReachesOnly("82", "81")
@@ -274,4 +283,21 @@ func TestPolicyOfCommandFollowsTaskToNodeThatNeverHadNetwork(t *testing.T) {
 	}
 	manager.Must(t, "service", "rm", "manager")
 	hosts.Disband(t)
+}
+
+func TestHostReportsThatForgetGaveItAnotherHostsOptions(t *testing.T) {
+	t.Parallel()
+	hosts := harness.NewMembers(t, 2)
+	hosts.Join(t)
+	u := newSiteUser(t, site{hosts: hosts})
+	u.deploysOverlayProject(0, "80")
+	u.deploysOverlayProject(1, "81")
+	u.runs("echo 'policy=closed; allow web -> db tcp 82' | weft policy set shop -")
+	u.webReachesOnly("82", "80")
+	u.runs("weft policy forget shop --yes")
+	u.webReachesOnly("80", "81")
+	u.at(1).awaitsOutput("weft doctor || true", "the rules of another host's options")
+	u.at(1).runs("weft policy forget shop --yes")
+	u.at(1).awaitsOutput("weft policy show shop", "allow web -> db tcp 81")
+	u.awaitsOutput("weft policy show shop", "another policy applies on host2")
 }

@@ -49,7 +49,7 @@ func (p program) forgetPolicy(ctx context.Context, find func() (string, error), 
 	waits := slices.ContainsFunc(list, func(s status.StoredPolicy) bool {
 		return s.Name == word && s.Waits && target.network != nil && s.Network != target.network.ID
 	})
-	if waits || target.network == nil || target.network.Set.IsZero() {
+	if waits || target.network == nil || target.network.Set.IsZero() && target.network.VNI == 0 {
 		return p.deleteStoredPolicy(ctx, find, list, word, target.network != nil)
 	}
 	n := *target.network
@@ -68,6 +68,10 @@ func (p program) forgetPolicy(ctx context.Context, find func() (string, error), 
 	ofOptions, err := record.PolicyOfExisting(e.Networks[at].Options)
 	if err != nil {
 		return fmt.Errorf("network %s: %w", n.Title(), err)
+	}
+	// After this command on another host, an overlay has the policy of that host's options.
+	if inEffect, _ := policy.Parse(n.Policy); n.Set.IsZero() && inEffect.Equal(ofOptions) {
+		return p.deleteStoredPolicy(ctx, find, list, word, true)
 	}
 	return p.releasePolicy(ctx, find, n, ofOptions, yes)
 }
@@ -104,7 +108,7 @@ func (p program) printOpenings(n matrix.Network, ofOptions policy.Policy) error 
 		return err
 	}
 	where, effect := "", "opens no path"
-	if n.VNI != 0 {
+	if n.VNI != 0 && !n.Set.IsZero() { // Otherwise, the other hosts have returned to options already.
 		where = " on all hosts"
 	}
 	if len(openings) > 0 {

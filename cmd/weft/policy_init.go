@@ -64,7 +64,10 @@ func (s projectPolicies) InEffect(ctx context.Context, network string, vni uint3
 	}
 	if kept >= 0 {
 		rules, err := policy.Parse(stored[kept].Policy)
-		if err == nil && !stored[kept].Waits && (running >= 0 || !rules.Equal(ofFile)) {
+		missedRemoval := slices.ContainsFunc(networks, func(n matrix.Network) bool {
+			return n.ID == stored[kept].Network && n.Name == "" && n.PolicyName == ""
+		})
+		if err == nil && !stored[kept].Waits && !missedRemoval && (running >= 0 || !rules.Equal(ofFile)) {
 			err = fmt.Errorf("network %s: a stored policy has that name, and is not in effect there; "+
 				"if no network needs it, delete it with `%sweft policy forget %[1]s`, and repeat this command", network, s.p.sudo())
 		}

@@ -40,6 +40,29 @@ func checkPoliciesByCommand(f Facts) (list []health.Finding) {
 	return list
 }
 
+// checkPoliciesOfOtherHosts finds the overlays to which `weft policy forget` on another host has given other rules than
+// those of this host's options.
+func checkPoliciesOfOtherHosts(f Facts) (list []health.Finding) {
+	for _, p := range f.Plugins {
+		for _, n := range p.Networks {
+			options := f.dockerNetwork(n.ID).Options
+			isUnknown := n.Options["policy"] != "" && p.Policies[n.ID] == ""
+			if n.PolicyByCommand || isUnknown || options[record.OptionVNI] == "" {
+				continue
+			}
+			rules, err := policy.Parse(cmp.Or(p.Policies[n.ID], "policy=open"))
+			ofOptions, _ := record.PolicyOfExisting(options) // The plugin has accepted them.
+			if err == nil && !rules.Equal(ofOptions) {
+				x := health.PoliciesDiffer.Of("network "+terminal.Short(n.ID), "it has the rules of another host's options, after `weft policy forget` there")
+				x.Follows = "the rules of this host's options have no effect until the network is created again"
+				list = append(list, x.About(n.ID).Doing("give all hosts the same options, or return to this host's, which may open paths: "+
+					"`weft policy forget %s`", terminal.Short(n.ID)))
+			}
+		}
+	}
+	return list
+}
+
 // dockerNetwork returns the network with an ID as Docker shows it, or the zero value.
 func (f Facts) dockerNetwork(id string) engine.Network {
 	if f.Engine == nil {

@@ -2,8 +2,10 @@ package create
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 
 	"github.com/weftnet/weft/driver/policy"
@@ -54,7 +56,11 @@ func (c Command) checkPredecessor(ctx context.Context, r Request) error {
 	if r.lan || c.ForSwarm || r.given.options[record.OptionPolicyName] != "" {
 		return nil
 	}
-	list, _ := c.StoredPolicies(ctx) // Only root may ask.
+	list, err := c.StoredPolicies(ctx)
+	if errors.Is(err, os.ErrPermission) {
+		c.Warn(fmt.Sprintf("if an earlier network %s had a policy of `weft policy set`, this one lacks it; only root can check: sudo weft policy show",
+			r.given.name))
+	}
 	at := slices.IndexFunc(list, func(s status.StoredPolicy) bool { return s.Name == r.given.name })
 	if at < 0 || slices.ContainsFunc(c.Networks, func(n engine.Network) bool { return n.ID == list[at].Network }) {
 		return nil

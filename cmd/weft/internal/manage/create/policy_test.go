@@ -3,9 +3,12 @@ package create
 import (
 	"context"
 	"errors"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -85,4 +88,19 @@ func TestNewOverlayNamesHostsWithAnotherPolicy(t *testing.T) {
 	s.OtherPolicy = []string{"one"}
 	c := withPolicy(clustered(s), matrix.Network{Policy: "policy=closed"})
 	expect(t, c, Flags{Overlay: true, Options: []string{"policy=closed"}}, "It has another policy on one.", "error: <nil>")
+}
+
+func TestUserWithoutRootLearnsThatPredecessorIsUnchecked(t *testing.T) {
+	c := testCommand()
+	c.StoredPolicies = func(context.Context) ([]status.StoredPolicy, error) { return nil, os.ErrPermission }
+	var warnings string
+	c.Warn = func(line string) { warnings += line }
+	expect(t, c, Flags{Options: []string{"policy_name=blue"}}, "error: <nil>")
+	if warnings != "" {
+		t.Errorf("with policy_name: got the warning %q", warnings)
+	}
+	expect(t, c, Flags{}, "error: <nil>")
+	if !strings.Contains(warnings, "only root can check") {
+		t.Errorf("got the warnings %q", warnings)
+	}
 }
