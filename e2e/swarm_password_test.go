@@ -20,7 +20,7 @@ func TestEncryptedSwarmNetworkNeedsSecretAndShowsNoKey(t *testing.T) {
 	joinOption := func() string { return u.runs(`docker network inspect -f '{{index .Options "weft.join"}}' green`) }
 
 	u.runs(create)
-	const remedy = "weft set SECRET=PASSWORD --plugin weft-swarm"
+	const remedy = "weft set SECRET=- --plugin weft-swarm"
 	waittest.For(t, "doctor shows the refusal", func() error {
 		out, _ := u.tries("weft doctor")
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), remedy) {

@@ -10,7 +10,7 @@ import (
 )
 
 var errEncryptionNeedsSecret = errors.New("option encrypted: needs SECRET, or `docker network inspect` would show the cluster's key; " +
-	"choose one password, and on all nodes run `weft set SECRET=PASSWORD`")
+	"choose one password, and on all nodes run `weft set SECRET=-`")
 
 // Allocate assigns a swarm network its VNI on the leader, and returns the join option for the nodes. Without a SECRET,
 // the leader generates a key and distributes it in that option, as swarm does for its own overlay. Whoever can read

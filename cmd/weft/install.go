@@ -28,6 +28,7 @@ func (p program) install() *cobra.Command {
 given settings. An installed plugin is upgraded, and keeps its records and its other settings. The
 command is copied to /usr/local/bin, unless a package has it or that directory is read-only.
 Its manual, man pages and completion go to /usr/local/share, or to the prefix of --bin-dir.
+As with weft set, SECRET=- reads the password from standard input.
 
 Before an upgrade, it names the networks and firewall rules of this host that need a step from you.
 To see only that, add --dry-run.
@@ -55,6 +56,7 @@ configuration. No link goes down. ConnMan reads the change only when you restart
 With systemd, the units weft-resolv.path and weft-resolv.service give the plugin a copy of
 /etc/resolv.conf whenever that changes, so that weft's DNS asks the same servers as the host. A
 drop-in for nftables.service leaves weft's rules out when that loads a saved firewall at boot.
+Another keeps weft's tables in place during systemctl reload nftables.
 
 If a step fails, or you press Ctrl-C, the earlier ones are undone. An upgrade that works stays, even
 if new settings then fail. The command ends with weft doctor, whose findings do not change the exit
@@ -72,7 +74,7 @@ code. To remove everything again, type weft uninstall --all.`,
 		if len(args) > 0 && isBundleArchive(args[0]) {
 			return usageErrorf("install %s: a bundle installs itself; type %s, then weft-plugin/weft install", args[0], steps.Line("tar", "-xzf", args[0]))
 		}
-		given, err := settings.Parse(args)
+		given, err := p.parseSettings(c.Context(), args)
 		if err != nil {
 			return err
 		}

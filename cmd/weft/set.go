@@ -30,11 +30,15 @@ func (p program) set() *cobra.Command {
 		Long: `Check the values, and restart the plugin with them. KEY= resets a setting. Without arguments, list
 the settings, with secrets hidden. A terminal also shows their meanings and defaults.
 
+Other users of the host see the arguments of a command. So write SECRET=-, JOIN=- or
+STORE_PASSWORD=-, and type the value when asked, or give it on standard input.
+
 Running containers keep running, and those whose start fails meanwhile are started afterwards. If
 the plugin does not start, or you press Ctrl-C, the earlier settings return. A disabled plugin is
 enabled. If the command is killed, repeat it.`,
 		Example: `  weft set METRICS=:9793 LOG_LEVEL=debug
   weft set engine.source=/var/run/docker.sock
+  weft set SECRET=- <password.txt
   weft set LOG_LEVEL=`,
 	}
 	c.SetFlagErrorFunc(flagErrorWithoutValue)
@@ -42,7 +46,7 @@ enabled. If the command is killed, repeat it.`,
 	restart := c.Flags().Bool("restart", false, "restart the plugin even if no setting changes")
 	runner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		given, err := settings.Parse(args)
+		given, err := p.parseSettings(c.Context(), args)
 		if err != nil {
 			return err
 		}
@@ -167,7 +171,7 @@ func hostBindingNote(value string) string {
 	if value == "" {
 		return ""
 	}
-	return "HOST_BINDING covers only new bridge networks with egress=driver; on overlays and all others, write the address in -p.\n"
+	return "HOST_BINDING covers only new networks whose ports weft publishes; on overlays with egress=engine, write the address in -p.\n"
 }
 
 // metricsURLs returns lines that say where a value of METRICS serves the page and the metrics, or "" if it is off.

@@ -29,7 +29,7 @@ func TestMetricsSettingYieldsURLs(t *testing.T) {
 }
 
 func TestHostBindingSettingNamesItsNetworks(t *testing.T) {
-	if got := hostBindingNote("127.0.0.1"); !strings.Contains(got, "only new bridge networks") {
+	if got := hostBindingNote("127.0.0.1"); !strings.Contains(got, "only new networks") {
 		t.Errorf("HOST_BINDING=127.0.0.1: %q", got)
 	}
 	if got := hostBindingNote(""); got != "" {

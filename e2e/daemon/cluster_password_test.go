@@ -24,7 +24,7 @@ func TestNewClusterWithoutPasswordGetsNoOverlay(t *testing.T) {
 	}
 	for range 2 {
 		restart("PEERS=192.0.2.1,192.0.2.2")
-		if status, answer := all[0].create(""); status == 200 || !strings.Contains(fmt.Sprint(answer), "set SECRET=PASSWORD") {
+		if status, answer := all[0].create(""); status == 200 || !strings.Contains(fmt.Sprint(answer), "set SECRET=-") {
 			t.Fatalf("without a password: status %d, %v", status, answer)
 		}
 	}

@@ -15,7 +15,7 @@ const newOpenClusterKey = "host/new-open-cluster"
 // OpenClusterRisk says why PEERS needs SECRET.
 const OpenClusterRisk = "PEERS needs SECRET, or any machine that reaches this host could join and reach its containers"
 
-var errOpenCluster = errors.New("mode overlay: " + OpenClusterRisk + "; choose one password, and on all hosts run `weft set SECRET=PASSWORD`")
+var errOpenCluster = errors.New("mode overlay: " + OpenClusterRisk + "; choose one password, and on all hosts run `weft set SECRET=-`")
 
 // LacksPassword reports whether the settings make this host gossip without a password. A swarm generates a key.
 func (s Settings) LacksPassword() bool {

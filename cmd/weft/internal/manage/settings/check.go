@@ -57,7 +57,7 @@ func (h Host) Check(plugin *engine.Managed, given Values) (Values, error) {
 		return nil, inputErrorf("%s (nothing is changed; KEY= removes a setting)", strings.Join(wrong, "; "))
 	}
 	if parse(plugin, merged).LacksPassword() && !parse(plugin, current).LacksPassword() {
-		return nil, inputErrorf("%s; choose one password for all hosts, and add it, as in `%s SECRET=PASSWORD`",
+		return nil, inputErrorf("%s; choose one password for all hosts, and add it, as in `%s SECRET=-`",
 			daemon.OpenClusterRisk, steps.Line("weft", "set", "PEERS="+merged["PEERS"]))
 	}
 	return changes, nil

@@ -85,7 +85,7 @@ func TestCheckRefusesWithoutShowingSecrets(t *testing.T) {
 		{"", "engine.source=yes", "not an absolute path"},
 		{"", "engine.source=/", "not a socket"},
 		{"", "engine.source=/dev/null/none", "not found"},
-		{"", "PEERS=a", "`weft set PEERS=a SECRET=PASSWORD`"},
+		{"", "PEERS=a", "`weft set PEERS=a SECRET=-`"},
 		{"PEERS=a SECRET=hunter2", "SECRET=", "PEERS needs SECRET"},
 		{"PEERS=a", "SECRET=PASSWORD", "a password of your own"},
 		{"PEERS=a", "STORE=etcd://a", "both set"},

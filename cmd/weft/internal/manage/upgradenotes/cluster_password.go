@@ -10,7 +10,7 @@ import (
 
 // setSwarmPassword comes after the upgrade, because until then a node sends with the key in a network's options in
 // spite of SECRET, and upgraded nodes would not hear them.
-const setSwarmPassword = "once all nodes are upgraded, choose a new password, and on all of them run `weft set SECRET=PASSWORD`"
+const setSwarmPassword = "once all nodes are upgraded, choose a new password, and on all of them run `weft set SECRET=-`"
 
 // hasPassword reports whether the plugin's hosts authenticate each other by a setting.
 func (f Facts) hasPassword() bool {
@@ -25,7 +25,7 @@ func findClusterWithoutPassword(f Facts) []string {
 	if f.hasPassword() || f.isForSwarm() || f.Settings["PEERS"] == "" {
 		return nil
 	}
-	const remedy = "choose one password, and on all hosts run `weft set SECRET=PASSWORD`"
+	const remedy = "choose one password, and on all hosts run `weft set SECRET=-`"
 	notes := []string{"this host has PEERS without SECRET, so any machine can join its cluster. The cluster keeps running, " +
 		"but doctor reports an error, and a host that has not been in it gets no overlay networks; " + remedy}
 	if len(f.Status.Cluster.Peers) > 0 {

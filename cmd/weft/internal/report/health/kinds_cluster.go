@@ -192,12 +192,12 @@ func clusterKinds() map[Code]Kind {
 		PasswordMissing: {
 			Severity: Error, Title: "the cluster has no password",
 			Follows: "any machine that reaches this host can join, and reach the containers of its overlay networks",
-			Do:      "choose one password, and within ten minutes run this on all hosts: weft set SECRET=PASSWORD",
+			Do:      "choose one password, and within ten minutes run this on all hosts: weft set SECRET=-",
 		},
 		KeyExposed: {
 			Severity: Error, Title: "the options of the swarm's networks show the cluster's key",
 			Follows: "whoever may inspect a network, as through a read-only socket proxy, can join, and read and send in encrypted networks",
-			Do:      "once no node runs 1.3.0 or earlier, choose a new password, and within ten minutes run this on all nodes: weft set SECRET=PASSWORD",
+			Do:      "once no node runs 1.3.0 or earlier, choose a new password, and within ten minutes run this on all nodes: weft set SECRET=-",
 		},
 		ClockFree: {
 			Severity: Note, Title: "this host's clock is not synchronized",
