@@ -5,6 +5,7 @@ import (
 	_ "embed" // for the drop-in
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/savedrules"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
@@ -15,35 +16,53 @@ var (
 	dropInText string
 	//go:embed units/nftables-weft.sh
 	dropInScriptText string
+	//go:embed units/nftables-weft-reload.conf
+	reloadDropInText string
+	//go:embed units/nftables-weft-reload.sh
+	reloadScriptText string
 )
 
-// NftablesDropIn makes nftables.service start without weft's rules in a saved ruleset. It is also for hosts that get
-// the service later. Without systemd, there are no steps.
+// NftablesDropIn makes nftables.service start without weft's rules in a saved ruleset, and keep the present ones in a
+// reload. It is also for hosts that get the service later. Without systemd, there are no steps.
 type NftablesDropIn struct {
 	Root   string // Root replaces "/" in tests.
 	Ignore bool   // Ignore is for rootless Docker, whose rules are not in the host's ruleset.
 }
 
-// Install returns the steps that write the drop-in and its script.
-func (d NftablesDropIn) Install() []steps.Step {
-	if !d.applies() {
+// dropInFile is a file in the service's directory of drop-ins.
+type dropInFile struct{ path, text string }
+
+// files returns each script before the drop-in that runs it, except for those that the owner has masked.
+func (d NftablesDropIn) files() (list []dropInFile) {
+	if d.Ignore || !runsSystemd(d.Root) {
 		return nil
 	}
-	list := append(writeSteps(d.script(), dropInScriptText), writeSteps(d.file(), dropInText)...)
+	dir := filepath.Dir(d.file())
+	if !isMasked(d.file()) {
+		list = append(list, dropInFile{filepath.Join(dir, "weft.sh"), dropInScriptText}, dropInFile{d.file(), dropInText})
+	}
+	if reload := filepath.Join(dir, "00-weft-reload.conf"); !isMasked(reload) && !isMasked(d.file()) {
+		list = append(list, dropInFile{filepath.Join(dir, "weft-reload.sh"), reloadScriptText}, dropInFile{reload, reloadDropInText})
+	}
+	return list
+}
+
+// Install returns the steps that write the drop-ins and their scripts.
+func (d NftablesDropIn) Install() (list []steps.Step) {
+	for _, file := range d.files() {
+		list = append(list, writeSteps(file.path, file.text)...)
+	}
 	if len(list) == 0 {
 		return nil
 	}
 	return append(list, systemctlStep("daemon-reload"))
 }
 
-// Uninstall returns the steps that remove both, and their directory if that is empty then.
+// Uninstall returns the steps that remove them, and their directory if that is empty then.
 func (d NftablesDropIn) Uninstall() (list []steps.Step) {
-	if !d.applies() {
-		return nil
-	}
-	for _, file := range []string{d.file(), d.script()} {
-		if exists(file) {
-			list = append(list, removeFileStep(file))
+	for _, file := range slices.Backward(d.files()) {
+		if exists(file.path) {
+			list = append(list, removeFileStep(file.path))
 		}
 	}
 	if len(list) == 0 {
@@ -56,10 +75,4 @@ func (d NftablesDropIn) Uninstall() (list []steps.Step) {
 	return append(list, removeDir, systemctlStep("daemon-reload"))
 }
 
-func (d NftablesDropIn) applies() bool {
-	return !d.Ignore && !isMasked(d.file()) && runsSystemd(d.Root)
-}
-
 func (d NftablesDropIn) file() string { return filepath.Join("/", d.Root, savedrules.DropIn) }
-
-func (d NftablesDropIn) script() string { return filepath.Join(filepath.Dir(d.file()), "weft.sh") }

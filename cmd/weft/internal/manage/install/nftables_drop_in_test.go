@@ -145,7 +145,7 @@ func TestNftablesDropInIsInstalledOnceAndRemoved(t *testing.T) {
 		t.Error("the directory is left")
 	}
 
-	writeTestFile(t, d.script(), "")
+	writeTestFile(t, filepath.Join(filepath.Dir(d.file()), "weft.sh"), "")
 	if err := os.Symlink(os.DevNull, d.file()); err != nil {
 		t.Fatal(err)
 	}
