@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/internal/datapath"
 )
 
 // The endpoints of one container, called siblings, depend on each other. A container replies through its default route,
@@ -102,11 +103,18 @@ func (d *Driver) findSiblings() {
 	}
 	for _, n := range d.networks {
 		for _, e := range n.endpoints {
-			e.siblingLANs, e.siblingAddrs = d.siblingNetworksLocked(n, e)
-			e.sharedSubnets = d.sharedSubnetsLocked(n, e)
-			e.privateOnly = d.isPrivateOnlyLocked(n, e)
+			d.learnFromSiblingsLocked(n, e)
 		}
 	}
+}
+
+// learnFromSiblingsLocked updates what an endpoint knows of its siblings, in memory.
+// The caller holds e.mu and d.mu.
+func (d *Driver) learnFromSiblingsLocked(n *network, e *endpoint) {
+	e.siblingLANs, e.siblingAddrs = d.siblingNetworksLocked(n, e)
+	e.sharedSubnets = d.sharedSubnetsLocked(n, e)
+	e.privateOnly = d.isPrivateOnlyLocked(n, e)
+	e.portRules = e.portRules.updatedTo(d.wantedPortRulesLocked(n, e), e.rec)
 }
 
 // updateSiblings updates the firewall elements of a sandbox's endpoints after the container was connected to a network,
@@ -118,7 +126,7 @@ func (d *Driver) updateSiblings(ctx context.Context, sandbox string) {
 	}
 }
 
-// tryUpdateSiblings is updateSiblings, but returns the errors. No lock is held.
+// tryUpdateSiblings is updateSiblings, but returns the errors. No lock is held, except perhaps d.change.
 func (d *Driver) tryUpdateSiblings(ctx context.Context, sandbox string) (err error) {
 	type place struct{ network, endpoint string }
 	var others []place
@@ -145,7 +153,8 @@ func (d *Driver) tryUpdateSiblings(ctx context.Context, sandbox string) (err err
 func (d *Driver) matchesSiblingsLocked(n *network, e *endpoint) bool {
 	lans, addrs := d.siblingNetworksLocked(n, e)
 	return slices.Equal(e.siblingLANs, lans) && slices.Equal(e.siblingAddrs, addrs) &&
-		slices.Equal(e.sharedSubnets, d.sharedSubnetsLocked(n, e)) && e.privateOnly == d.isPrivateOnlyLocked(n, e)
+		slices.Equal(e.sharedSubnets, d.sharedSubnetsLocked(n, e)) && e.privateOnly == d.isPrivateOnlyLocked(n, e) &&
+		e.portRules.equal(d.wantedPortRulesLocked(n, e))
 }
 
 // updateFromSiblingsLocked updates the endpoint's firewall elements and routing rules to match its siblings.
@@ -159,11 +168,16 @@ func (d *Driver) updateFromSiblingsLocked(ctx context.Context, n *network, e *en
 		}
 	}
 	d.mu.Lock()
-	e.siblingLANs, e.siblingAddrs = d.siblingNetworksLocked(n, e)
-	e.sharedSubnets = d.sharedSubnetsLocked(n, e)
-	e.privateOnly = d.isPrivateOnlyLocked(n, e)
+	d.learnFromSiblingsLocked(n, e)
 	after := d.endpointStateLocked(n, e)
 	d.mu.Unlock()
+	// A port is open without its rules, so they change in one transaction.
+	isPortRule := func(x datapath.Element) bool { return x.Set.HasPortRules() }
+	if old, wanted := filter(before.Elements, isPortRule), filter(after.Elements, isPortRule); !slices.Equal(old, wanted) {
+		if err := d.kernel.Exchange(ctx, wanted, old); err != nil {
+			return err
+		}
+	}
 	// An nftables interval set accepts no overlaps, so remove the old elements before adding the new ones.
 	if err := d.removeAny(ctx, before.Without(after)); err != nil {
 		return err
@@ -176,12 +190,15 @@ func (d *Driver) updateFromSiblingsLocked(ctx context.Context, n *network, e *en
 // updateAllSiblings calls updateSiblings for every sandbox. It covers endpoints that were removed without a call of
 // their own, such as those of a deleted network.
 func (d *Driver) updateAllSiblings(ctx context.Context) {
-	d.mu.Lock()
-	list := slices.Collect(maps.Keys(d.siblings))
-	d.mu.Unlock()
-	for _, sandbox := range list {
+	for _, sandbox := range d.sandboxes() {
 		d.updateSiblings(ctx, sandbox)
 	}
+}
+
+func (d *Driver) sandboxes() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Collect(maps.Keys(d.siblings))
 }
 
 // sandboxOf returns the container's sandbox, as named by Join.

@@ -24,17 +24,22 @@ import (
 // Ports that Docker 29 has forgotten do not follow this route to another network. That engine does not need the
 // setting.
 
-// noteOwnDNS notes whether the container of a new endpoint has --dns, or the engine's setting dns in its place.
+// dnsOf reports whether the container of a new endpoint has --dns, or the engine's setting dns in its place, and whether it
+// is known to have neither.
 //
 // Upstream: Docker 20.10.24, 26.1.5: daemon/network.go, buildCreateEndpointOptions.
-func (d *Driver) noteOwnDNS(n *network, req plugin.CreateEndpointRequest) {
+func dnsOf(req plugin.CreateEndpointRequest) (ownDNS, hostDNS bool) {
 	servers, _ := req.Options[plugin.OptionDNSServers].([]any)
 	_, complete := req.Options[plugin.OptionPortMap] // Older engines omit the servers whenever they omit the port map.
+	return len(servers) > 0, complete && len(servers) == 0
+}
+
+// noteOwnDNS notes the result of dnsOf in the new endpoint.
+func (d *Driver) noteOwnDNS(n *network, req plugin.CreateEndpointRequest) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if e := n.endpoints[req.EndpointID]; e != nil {
-		e.ownDNS = len(servers) > 0
-		e.hostDNS = complete && !e.ownDNS
+		e.ownDNS, e.hostDNS = dnsOf(req)
 	}
 }
 

@@ -57,6 +57,9 @@ func (d *Driver) endpointInfo(ctx context.Context, req wire.InfoRequest) (plugin
 		return resp, err
 	}
 	d.advancePhase(req.NetworkID, req.EndpointID)
+	if err := d.kernel.FollowForeignPorts(ctx); err != nil { // The next reconciliation retries it.
+		d.log.WithField("endpoint", req.EndpointID).WithError(err).Warn("could not limit a container behind an egress gateway on Docker's networks")
+	}
 	d.followDockerNetworks(ctx, req.NetworkID, req.EndpointID)
 	d.moveOrClosePorts(ctx, req.NetworkID, req.EndpointID)
 	return resp, nil

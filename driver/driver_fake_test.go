@@ -453,6 +453,8 @@ func (k *fakeKernel) unlink(name string) {
 
 func (*fakeKernel) FollowPolicyRouting(context.Context) {}
 
+func (*fakeKernel) FollowForeignPorts(context.Context) error { return nil }
+
 func (k *fakeKernel) Owned(ctx context.Context) (datapath.State, error) {
 	if err := ctx.Err(); err != nil {
 		return datapath.State{}, err
@@ -772,6 +774,10 @@ func (h *fakeHost) LANInterface(_ context.Context, subnets ...netip.Prefix) (str
 		cards.Links = append(cards.Links, lanlink.Link{Name: h.uplink, Ethernet: true, Carrier: true})
 	}
 	return cards.Choose(subnets...)
+}
+
+func (*fakeHost) FindIPv6Router(context.Context, string) (datapath.MAC, bool, error) {
+	return datapath.MAC{}, false, nil
 }
 
 func (h *fakeHost) Routers(_ context.Context, link string) ([]netip.Addr, error) {

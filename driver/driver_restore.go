@@ -67,8 +67,9 @@ func (d *Driver) MarkProbed(network string, addrs []netip.Addr) {
 }
 
 // Adopt rebuilds the record of a running container's endpoint. req has all that the engine knows about the endpoint,
-// and sandbox is the container's sandbox. It returns an error if the endpoint's interface is in no container.
-func (d *Driver) Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sandbox string) error {
+// sandbox is the container's sandbox, and hasGateway is set if the endpoint has given it one. It returns an error if the
+// endpoint's interface is in no container.
+func (d *Driver) Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sandbox string, hasGateway bool) error {
 	r, err := d.parseEndpoint(req)
 	switch {
 	case r.repeated:
@@ -83,7 +84,13 @@ func (d *Driver) Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sa
 		return err
 	}
 	err = d.withEndpoint(req.NetworkID, req.EndpointID, func(n *network, e *endpoint) error {
-		if err := d.enterSandboxLocked(ctx, n, e, sandbox); err != nil {
+		rec := e.rec
+		if hasGateway {
+			rec.KeepsRoute = mode.WithRouteChosen(n.rec, rec, r.portMap.ReachesBeyondHost(n.rec)).KeepsRoute
+		} else if !rec.NoDefaultRoute && !n.traits.Parent && len(d.backends[n.rec.Mode].Attach(n.rec, rec).Gateways) > 0 {
+			rec.NoDefaultRoute, rec.Unmasqueraded = true, true // Only a policy can have omitted the gateway.
+		}
+		if err := d.enterSandboxLocked(ctx, n, e, rec, sandbox); err != nil {
 			return err
 		}
 		d.markJoinedLocked(n, e, sandbox)
@@ -203,7 +210,7 @@ func (d *Driver) adoptEndpointLocked(ctx context.Context, n *network, rec record
 			rec.MTU = v.MTU
 		}
 		rec.Hairpin, rec.EgressGateway = v.Hairpin, wasEgressGateway(n.rec, rec, have)
-		rec.NoDefaultRoute = mode.HadNoDefaultRoute(rec, have)
+		rec.NoDefaultRoute = mode.MasqueradesClients(rec, have)
 	}
 	have.Sockets = append(have.Sockets, unclaimed.Unheld(have)...) // Recreating the network may have left the ports without sockets.
 	rec.Ports = portsOf(have, rec.Addrs)

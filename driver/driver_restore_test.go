@@ -27,7 +27,7 @@ func (r *rig) report() status.Status {
 // adopt calls Adopt to rebuild the record of a running container's endpoint.
 func (r *rig) adopt(endpoint, v4, v6, mac string) error {
 	return r.d.Adopt(r.t.Context(), plugin.CreateEndpointRequest{NetworkID: net1, EndpointID: endpoint,
-		Interface: &wire.EndpointInterface{Address: v4, AddressIPv6: v6, MacAddress: mac}}, "/var/run/docker/netns/0123456789ab")
+		Interface: &wire.EndpointInterface{Address: v4, AddressIPv6: v6, MacAddress: mac}}, "/var/run/docker/netns/0123456789ab", true)
 }
 
 // In TestAdoptRebuildsRecordsWithoutChangingKernel, a network is created again under a running container whose records

@@ -360,6 +360,9 @@ func (r *rig) synced() {
 		if n.requiresOwnDNS.Load() {
 			want[ownDNSPrefix+n.id] = "true"
 		}
+		if first := n.firstPolicy.Load(); first != nil {
+			want[firstPolicyPrefix+n.id] = text(*first)
+		}
 		if n.router.Version != 0 {
 			want[routerPrefix+n.id] = text(n.router)
 		}

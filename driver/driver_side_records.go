@@ -59,6 +59,15 @@ var networkSideRecords = []networkSideRecord{
 		mayExist: func(_ *Driver, n *network) bool { return n.rec.Options.Via.Set() },
 	},
 	{
+		prefix: firstPolicyPrefix,
+		decode: func(n *network, r store.Record) error {
+			var set uint64
+			n.firstPolicy.Store(&set)
+			return json.Unmarshal(r.Value, &set)
+		},
+		mayExist: func(_ *Driver, n *network) bool { return n.firstPolicy.Load() != nil },
+	},
+	{
 		prefix:   parentPrefix,
 		decode:   func(n *network, r store.Record) error { return store.Decode(r.Key, r.Value, &n.parentID) },
 		mayExist: func(_ *Driver, n *network) bool { return n.traits.Parent },

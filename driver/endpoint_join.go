@@ -67,7 +67,11 @@ func (d *Driver) joinEndpointLocked(ctx context.Context, n *network, e *endpoint
 	if err := d.checkEgressLoopLocked(n, e, sandbox); err != nil {
 		return err
 	}
-	if err := d.checkHostDNSLocked(n, e, sandbox); err != nil {
+	publishes := d.publishesAtJoinLocked(n, e, sandbox, portMap)
+	if err := d.checkHostDNSLocked(n, e, sandbox, mode.WithRouteChosen(n.rec, e.rec, publishes).NoDefaultRoute); err != nil {
+		return err
+	}
+	if err := d.checkClosedDNSAtJoinLocked(n, e, portMap, publishes); err != nil {
 		return err
 	}
 	if err := d.checkNotOnOverlappingNetwork(n, sandbox); err != nil {
@@ -81,7 +85,7 @@ func (d *Driver) joinEndpointLocked(ctx context.Context, n *network, e *endpoint
 	if err := d.recordGatewayLocked(ctx, e, n.router.Gateway); err != nil {
 		return err
 	}
-	if err := d.enterSandboxLocked(ctx, n, e, sandbox); err != nil {
+	if err := d.enterSandboxLocked(ctx, n, e, mode.WithRouteChosen(n.rec, e.rec, publishes), sandbox); err != nil {
 		return err
 	}
 	if err := d.openJoinPortsLocked(ctx, n, e, sandbox, portMap); err != nil {
@@ -136,14 +140,13 @@ func (d *Driver) reclaimAddressesLocked(n *network, e *endpoint, rec record.Endp
 
 // enterSandboxLocked records the endpoint's sandbox. On a parent, the sub-interface then belongs to the container,
 // which gets a route back to the host if the host needs to reach it. On a bridge, the endpoints of one container find
-// each other by the sandbox (see container_networks.go), and the policy decides on the default route.
+// each other by the sandbox (see container_networks.go). rec is the endpoint's record, with the choice of its default route.
 // The caller holds e.mu.
-func (d *Driver) enterSandboxLocked(ctx context.Context, n *network, e *endpoint, sandbox string) error {
-	rec := e.rec
+func (d *Driver) enterSandboxLocked(ctx context.Context, n *network, e *endpoint, rec record.Endpoint, sandbox string) error {
 	if !n.traits.Parent {
-		rec.Sandbox, rec.NoDefaultRoute = sandbox, mode.PolicyOmitsDefaultRoute(n.rec)
-		routeChanges := rec.NoDefaultRoute != e.rec.NoDefaultRoute
-		if e.rec.Sandbox == sandbox && !routeChanges {
+		rec.Sandbox = sandbox
+		routeChanges := rec.NoDefaultRoute != e.rec.NoDefaultRoute || rec.Unmasqueraded != e.rec.Unmasqueraded
+		if e.rec.Sandbox == sandbox && rec.KeepsRoute == e.rec.KeepsRoute && !routeChanges {
 			return nil
 		}
 		if n.rec.Options.RouteTable != 0 || routeChanges { // On a routed network, the routes to the endpoint are added now.
@@ -217,7 +220,7 @@ func (d *Driver) leaveLocked(ctx context.Context, n *network, e *endpoint) error
 	rec := recordAfterLeave(e.rec)
 	d.mu.Lock()
 	e.joined, e.linkLost, e.siblingLANs, e.siblingAddrs = false, false, nil, nil
-	e.sharedSubnets, e.privateOnly = nil, false
+	e.sharedSubnets, e.privateOnly, e.portRules = nil, false, portRules{}
 	e.loaded = false // The engine is about to call DeleteEndpoint.
 	d.mu.Unlock()
 	err := d.commitEndpointLocked(ctx, e, rec)
@@ -231,7 +234,8 @@ func (d *Driver) leaveLocked(ctx context.Context, n *network, e *endpoint) error
 // recordAfterLeave returns the record of an endpoint that is no longer in a container.
 func recordAfterLeave(rec record.Endpoint) record.Endpoint {
 	rec.Left, rec.Programmed, rec.Ports = true, false, nil
-	rec.Drained, rec.Healthy, rec.NoDefaultRoute = false, false, false
+	rec.Drained, rec.Healthy = false, false
+	rec.NoDefaultRoute, rec.KeepsRoute, rec.Unmasqueraded = false, false, false
 	rec.Joined, rec.Reach, rec.Host, rec.Sandbox = false, false, nil, ""
 	return rec
 }

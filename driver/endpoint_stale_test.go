@@ -161,10 +161,10 @@ func TestRestoreFindsSubInterfacesInRealNamespaces(t *testing.T) {
 			netnstest.New(t).Take(child1, "eth0", netip.MustParsePrefix("10.1.0.2/24"))
 			h.ok("lose the record", h.d.eps.Delete(t.Context(), record.EndpointKey(net1, ep1)))
 			h.restart()
-			if err := h.d.Adopt(t.Context(), ended, "/var/run/docker/netns/2"); !errors.Is(err, plugin.ErrInterfaceGone) {
+			if err := h.d.Adopt(t.Context(), ended, "/var/run/docker/netns/2", true); !errors.Is(err, plugin.ErrInterfaceGone) {
 				t.Errorf("a container that has ended: %v", err)
 			}
-			h.ok("a running container", h.d.Adopt(t.Context(), running, "/var/run/docker/netns/1"))
+			h.ok("a running container", h.d.Adopt(t.Context(), running, "/var/run/docker/netns/1", true))
 		})
 	}
 }

@@ -19,10 +19,10 @@ func (d *Driver) resolveHostBinding(n record.Network) netip.Addr {
 	return d.hostBinding
 }
 
-// acceptsHostBinding reports whether a network is a bridge whose ports weft publishes.
+// acceptsHostBinding reports whether weft publishes the ports of a network.
 func (d *Driver) acceptsHostBinding(n record.Network) bool {
 	t := d.traits(n)
-	return n.Mode == record.ModeBridge && t.Gateway && t.Closed == nil
+	return (t.Gateway || t.Routed && !n.Internal && n.Options.Egress != record.EgressNone) && t.Closed == nil
 }
 
 // successorHostBinding returns the value of host_binding_ipv4 with which a network's successor publishes its ports on

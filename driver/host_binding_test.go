@@ -23,7 +23,7 @@ func TestHostBindingSettingAppliesOnlyToNetworksThatAcceptIt(t *testing.T) {
 		`{"egress":"engine"}`:                    "",
 		`{"egress":"none"}`:                      "",
 		`{"com.docker.network.internal":"true"}`: "",
-		`{"mode":"macvlan","parent":"eth0"}`:     "",
+		`{"mode":"macvlan","parent":"eth0"}`:     "127.0.0.1",
 	} {
 		t.Run(options, func(t *testing.T) {
 			r := newMemoryRig(t, bindToLoopback)

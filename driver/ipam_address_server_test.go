@@ -129,7 +129,7 @@ func TestEndpointGetsMACAndLabelsFromAddressServer(t *testing.T) {
 	check(r.eps.Delete(t.Context(), record.EndpointKey(net1, restored)))
 	r.restart()
 	networks.Driver = r.d
-	check(r.d.Adopt(t.Context(), req, "/var/run/docker/netns/3"))
+	check(r.d.Adopt(t.Context(), req, "/var/run/docker/netns/3", true))
 	if !strings.Contains(stored(restored), "port-old") {
 		t.Error("restored:", stored(restored))
 	}

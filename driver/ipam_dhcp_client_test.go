@@ -27,7 +27,7 @@ func TestEndpointNeedsItsPendingLease(t *testing.T) {
 	if err := json.Unmarshal([]byte(body), &req); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.d.Adopt(t.Context(), req, "/run/netns/x"); !errors.Is(err, refusal) {
+	if err := r.d.Adopt(t.Context(), req, "/run/netns/x", true); !errors.Is(err, refusal) {
 		t.Errorf("restored: %v", err)
 	}
 }

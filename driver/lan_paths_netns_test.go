@@ -191,7 +191,7 @@ func TestRestoreKeepsPublishedPortOfLANContainerWithoutHostAccess(t *testing.T) 
 	h.network(net2, "macvlan", "false")
 	running := plugin.CreateEndpointRequest{NetworkID: net2, EndpointID: ep1,
 		Interface: &wire.EndpointInterface{Address: "10.9.0.20/24", AddressIPv6: "fd00:9::20/64"}}
-	h.ok("Adopt", h.d.Adopt(t.Context(), running, sandboxKey+ep1))
+	h.ok("Adopt", h.d.Adopt(t.Context(), running, sandboxKey+ep1, true))
 	h.d.EndRestore()
 	h.idle("restore")
 	wantGreeted(t, "restored", toHostLAN("8080", h.router)...)

@@ -65,15 +65,19 @@ func (d *Driver) Admits(client netip.Addr, proto datapath.Proto, to netip.AddrPo
 		if e == nil || !e.holdsLocked() { // Another network on the same LAN may have the address now.
 			continue
 		}
-		if n.rec.Records() {
+		if n.rec.Records() || e.portRules.Names(proto, to.Port()) {
 			d.recorder.NoteProxied(datapath.AttemptOpen, client, proto, to)
 		}
 		from := policy.Party{Addr: client}
 		if c := n.holders[client.String()]; c != nil && c.holdsLocked() {
 			from = policy.Party{Member: true, Groups: c.rec.Groups}
 		}
-		rules := n.rec.Options.Policy.WithOnLink(n.table.Load().OnLink())
-		return rules.Decide(from, policy.Party{Member: true, Groups: e.rec.Groups}, proto, to.Port()).Allowed
+		rules := policy.PortRules{Own: n.membershipLocked(e)}
+		if !from.Member && !slices.ContainsFunc(e.sharedSubnets, func(s sharedSubnet) bool { return s.subnet.Contains(client) }) {
+			rules.Others = e.portRules.Others
+		}
+		verdict, _ := rules.Decide(from, proto, to.Port())
+		return verdict.Allowed
 	}
 	// No network has an endpoint with this address: the container's record is lost, or its port is about to be
 	// released. If the policy's record was lost too, only the kernel has the policy's rules.

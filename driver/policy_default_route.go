@@ -3,37 +3,61 @@ package driver
 import (
 	"slices"
 
+	"github.com/weftnet/weft/driver/publish"
+	"github.com/weftnet/weft/driver/record"
+
 	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/status"
 )
 
-// A container gets its routes at Join, and weft never enters it to change them. So after a change of policy, it may have
-// a default route that it should not have, or lack one; see [mode.PolicyOmitsDefaultRoute].
+// A container gets its routes at Join, and weft never enters it to change them. So after a change of its policy or its
+// ports, it may have a default route that it should not have, or lack one; see [mode.WithRouteChosen].
+//
+// Without that route, weft publishes the ports at Join, as with egress_allow. Of two such networks, the first one keeps
+// them, unless only the second admits outside clients.
 
-// Only the whole network loses its route: `deny db -> any` keeps db's DNS, and so do rules that close everything
-// only by listing subnets or ports.
-//
-// The container gets no routes in place of the default. Routes to all public addresses, as with egress_allow, would
-// take the traffic of a second network. Docker also refuses the same route twice, so a container could not join two
-// such networks.
-//
-// The host masquerades the clients to which the container has no route, also in routed modes. The policy has seen their
-// real addresses by then.
-//
-// weft publishes the ports at Join, as with egress_allow. Of two such networks, the first one keeps them, unless only
-// the second admits outside clients.
+// publishesAtJoinLocked reports whether a joining container has a port of -p or `weft publish` beyond the host's loopback
+// addresses.
+// The caller holds e.mu.
+func (d *Driver) publishesAtJoinLocked(n *network, e *endpoint, sandbox string, portMap publish.Map) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	added := slices.Concat(e.rec.Added, d.addedPortsLocked(sandbox))
+	if d.offersSavedPortsLocked(n) {
+		added = append(added, d.savedPorts.Ports(e.requester)...)
+	}
+	return portMap.ReachesBeyondHost(n.rec) || publish.AnyBeyondHost(n.rec, added)
+}
+
+func isBeyondHost(p record.PublishedPort) bool { return !p.Host.Addr().IsLoopback() }
 
 // dnsAfterRestartLocked returns what a restart of its container would do to an endpoint's DNS queries, or "" if nothing.
 // The caller holds d.mu.
-func dnsAfterRestartLocked(n *network, e *endpoint) string {
+func (d *Driver) dnsAfterRestartLocked(n *network, e *endpoint) string {
 	joined := e.holdsLocked() && (e.rec.Sandbox != "" || e.loaded)
+	hasPorts := func(o record.Endpoint) bool { return slices.ContainsFunc(o.Ports, isBeyondHost) }
+	publishes := e.rec.KeepsRoute || hasPorts(e.rec) || slices.ContainsFunc(d.siblingRecordsLocked(e), hasPorts)
 	switch {
-	case !joined || e.rec.NoDefaultRoute == mode.PolicyOmitsDefaultRoute(n.rec):
+	case !joined || e.rec.NoDefaultRoute == mode.WithRouteChosen(n.rec, e.rec, publishes).NoDefaultRoute:
 		return ""
 	case e.rec.NoDefaultRoute:
 		return status.DNSOpens
 	default:
 		return status.DNSCloses
+	}
+}
+
+// outsideClientsLocked returns what becomes of the outside clients of an endpoint without a default route, or "" if it has
+// none.
+// The caller holds d.mu.
+func (n *network) outsideClientsLocked(e *endpoint) string {
+	switch {
+	case !e.rec.NoDefaultRoute || !mode.ServesOutsideClients(n.rec, e.rec, slices.ContainsFunc(e.rec.Ports, isBeyondHost)):
+		return ""
+	case e.rec.Unmasqueraded:
+		return status.ClientsUnanswered
+	default:
+		return status.ClientsMasqueraded
 	}
 }
 

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/record"
 )
 
 // A container behind an egress gateway may have further networks, such as that of a reverse proxy. It could bypass the
 // gateway there in two ways:
 //
-//   - It sends packets through that network. So its endpoint there reaches only private addresses.
+//   - It sends packets through that network. So its endpoint there reaches only private addresses. On a bridge of
+//     Docker's, the kernel layer sees to that.
 //   - That network gives it a default route, and it has no --dns. The engine then resolves its names from the host's
 //     namespace, where no rule can tell whose queries they are. The engine joins networks in any order, so that route may
 //     be given before weft learns of the gateway. Such a container is therefore refused, in either order.
@@ -40,13 +40,13 @@ func (d *Driver) isPrivateOnlyLocked(n *network, e *endpoint) bool {
 	return !n.rec.Options.Via.Set() && !n.traits.BypassesHost() && d.isBehindGatewayLocked(e.sandbox)
 }
 
-// updateSiblingsAtJoin is updateSiblings, but fails if a container behind an egress gateway might start without its
-// limits. No lock is held.
+// updateSiblingsAtJoin is updateSiblings, but fails if a container might start without the limits that one of its
+// networks sets for the others. No lock is held.
 func (d *Driver) updateSiblingsAtJoin(ctx context.Context, sandbox string) error {
 	d.mu.Lock()
-	behindGateway := d.isBehindGatewayLocked(sandbox)
+	hasLimits := d.isBehindGatewayLocked(sandbox) || d.hasPortRulesLocked(sandbox)
 	d.mu.Unlock()
-	if behindGateway {
+	if hasLimits {
 		return d.tryUpdateSiblings(ctx, sandbox)
 	}
 	d.updateSiblings(ctx, sandbox)
@@ -74,8 +74,9 @@ func (d *Driver) requireOwnDNS(ctx context.Context, n *network) error {
 }
 
 // checkHostDNSLocked rejects a Join after which the engine would resolve a container's names past its egress gateway.
+// omitsRoute is set if the network's policy gives the container no default route.
 // The caller holds joining.mu.
-func (d *Driver) checkHostDNSLocked(n *network, joining *endpoint, sandbox string) error {
+func (d *Driver) checkHostDNSLocked(n *network, joining *endpoint, sandbox string, omitsRoute bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !joining.hostDNS {
@@ -87,7 +88,7 @@ func (d *Driver) checkHostDNSLocked(n *network, joining *endpoint, sandbox strin
 		case other == nil || !sibling.holdsLocked():
 		case n.needsOwnDNSLocked(joining) && d.hasGatewayLocked(other, sibling) && !sibling.rec.NoDefaultRoute:
 			return hostDNSError(n.rec, other.rec)
-		case other.needsOwnDNSLocked(sibling) && d.hasGatewayLocked(n, joining) && !mode.PolicyOmitsDefaultRoute(n.rec):
+		case other.needsOwnDNSLocked(sibling) && d.hasGatewayLocked(n, joining) && !omitsRoute:
 			return hostDNSError(other.rec, n.rec)
 		}
 	}

@@ -359,7 +359,7 @@ func TestEgressGatewaySurvivesForeignRulesAndLostRecords(t *testing.T) {
 	h.await("answers without the container's record", &h.replies, 2)
 	// Without endpoint options, only the kernel shows that this container is the egress gateway.
 	h.ok("Adopt", h.d.Adopt(t.Context(), plugin.CreateEndpointRequest{NetworkID: net1, EndpointID: h.out,
-		Interface: &wire.EndpointInterface{Address: "10.1.0.11/24", AddressIPv6: "fd00:1::11/64", MacAddress: "02:00:00:01:00:02"}}, "/vpn"))
+		Interface: &wire.EndpointInterface{Address: "10.1.0.11/24", AddressIPv6: "fd00:1::11/64", MacAddress: "02:00:00:01:00:02"}}, "/vpn", false))
 	if !h.d.networks[net1].endpoints[h.out].rec.EgressGateway {
 		t.Error("the restored record is not that of an egress gateway")
 	}

@@ -24,7 +24,7 @@ func (d *Driver) CountProxied(client netip.Addr, proto datapath.Proto, to netip.
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, n := range d.networks {
-		if n.rec.Records() && n.holders[to.Addr().String()] != nil {
+		if e := n.holders[to.Addr().String()]; e != nil && (n.rec.Records() || e.portRules.Names(proto, to.Port())) {
 			d.recorder.NoteProxied(datapath.AttemptStarted, client, proto, to)
 			return
 		}
@@ -61,7 +61,7 @@ func (r recordedNetworks) snapshot() (list []recorder.Network) {
 		}
 		for _, e := range n.endpoints {
 			if anyRecords && e.holdsLocked() {
-				x.Local = append(x.Local, connections.Local{Endpoint: e.rec, Name: e.nameLocked(), OtherAddrs: e.siblingAddrs})
+				x.Local = append(x.Local, connections.Local{Endpoint: e.rec, Name: e.nameLocked(), OtherAddrs: e.siblingAddrs, PortRules: e.portRulesLocked(n)})
 			}
 		}
 		list = append(list, x)

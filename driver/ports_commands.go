@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/weftnet/weft/driver/status"
+
 	"github.com/weftnet/weft/driver/internal/savedports"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
@@ -93,6 +95,7 @@ func (d *Driver) AddPorts(ctx context.Context, req publish.Request) (resp publis
 	defer d.mu.Unlock()
 	for _, a := range list {
 		d.queryNamesSoonLocked(a.n)
+		resp.LacksRoute = resp.LacksRoute || a.n.outsideClientsLocked(a.e) == status.ClientsUnanswered
 		for _, addr := range a.e.rec.Addrs {
 			if a.e.rec.Reach {
 				resp.Routes = append(resp.Routes, publish.Route{From: addr.Addr(), To: a.n.rec.Hop(record.FamilyOf(addr.Addr()))})

@@ -19,8 +19,9 @@ func (d *Driver) Reconcile(ctx context.Context) (changed []string, err error) {
 
 func (d *Driver) reconcile(ctx context.Context, p *pass) ([]string, error) {
 	d.returnIPv6PortsOfRemovedEndpoints(ctx)
+	unfollowed := d.followOnLinkPrefixes(ctx)
 	d.updateAllSiblings(ctx)
-	unfollowed := join(d.followOnLinkPrefixes(ctx), d.followParents(ctx))
+	unfollowed = join(unfollowed, d.followParents(ctx))
 	p.readdressed = d.takeReaddressed()
 	searchLimit := searchTime
 	if p.starting {

@@ -84,6 +84,13 @@ func (p program) releasePolicy(ctx context.Context, find func() (string, error),
 	if err := p.printOpenings(n, ofOptions); err != nil {
 		return err
 	}
+	paths, err := p.policyPaths(ctx, find)
+	if err != nil {
+		return err
+	}
+	if _, err := fmt.Fprint(terminal.Writer{Writer: p.out}, openedPortsNote(paths, n, ofOptions)); err != nil {
+		return err
+	}
 	if !yes {
 		if err := p.confirmAction(ctx, "Return to that policy?", "return to that policy"); err != nil {
 			return err
@@ -96,7 +103,7 @@ func (p program) releasePolicy(ctx context.Context, find func() (string, error),
 	}
 	before, _ := policy.Parse(n.Policy) // The plugin has already parsed the policy.
 	change := policyChange{network: n, before: before, after: ofOptions}
-	_, err := fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: its options decide again\n%s%s",
+	_, err = fmt.Fprintf(terminal.Writer{Writer: p.out}, "network %s: its options decide again\n%s%s",
 		n.Title(), change.changedLines(mostChangedLines), change.restartNotes(n, p.statusAfterChange(ctx, find)))
 	return err
 }

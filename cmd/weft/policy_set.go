@@ -87,6 +87,14 @@ func (p program) setNetworkPolicy(ctx context.Context, find func() (string, erro
 	if change.containerNotes, err = p.checkServiceNames(ctx, n, change.after); err != nil {
 		return err
 	}
+	paths, err := p.policyPaths(ctx, find)
+	if err != nil {
+		return err
+	}
+	if err := checkOpenedPorts(paths, n, change.after); err != nil {
+		return err
+	}
+	change.containerNotes += paths.WithPolicy(n.ID, change.after).DNSLeaks(n.ID)
 	if dryRun {
 		change.containerNotes += p.cutConnectionsNote(ctx, find, n, change.after, "would cut")
 		return p.previewPolicy(ctx, find, change)
@@ -217,20 +225,18 @@ func closedPortsNote(saved []status.RemovedNetworkPorts, network string) (notes 
 
 // restartNotes say whose default route does not suit the network's new policy.
 func (c policyChange) restartNotes(n matrix.Network, h hoststatus.Host) string {
-	return restartNote(n, h.Endpoints) + c.otherHostsNote(n)
+	const stillLeave = "the DNS queries of these containers still leave until they restart"
+	const getRoute = "these containers get a default route when they restart, and their DNS queries can then leave too"
+	return restartNote(n, h.Endpoints, status.DNSCloses, stillLeave) + restartNote(n, h.Endpoints, status.DNSOpens, getRoute) + c.otherHostsNote(n)
 }
 
-// restartNote names the containers of this host whose default route does not suit the network's policy.
-func restartNote(n matrix.Network, endpoints []status.Endpoint) string {
+// restartNote names the containers of this host on which a restart has an effect, which is a value of DNSAfterRestart.
+func restartNote(n matrix.Network, endpoints []status.Endpoint, effect, reason string) string {
 	var containers []remedy.Container
-	reason := "these containers get a default route when they restart, and their DNS queries can then leave too"
 	for _, e := range endpoints {
 		at := slices.IndexFunc(n.Members, func(m matrix.Member) bool { return m.Endpoint == e.ID })
-		if e.DNSAfterRestart == "" || at < 0 {
+		if e.DNSAfterRestart != effect || at < 0 {
 			continue
-		}
-		if e.DNSAfterRestart == status.DNSCloses {
-			reason = "the DNS queries of these containers still leave until they restart"
 		}
 		name := "CONTAINER"
 		if names := n.Members[at].Names; len(names) > 0 {
@@ -248,12 +254,12 @@ func restartNote(n matrix.Network, endpoints []status.Endpoint) string {
 
 // otherHostsNote names the other hosts of an overlay, if the change of policy concerns their containers' default routes.
 func (c policyChange) otherHostsNote(n matrix.Network) string {
-	if n.VNI == 0 || c.before.LetsNothingLeave() == c.after.LetsNothingLeave() {
+	if n.VNI == 0 {
 		return ""
 	}
 	var hosts []string
 	for _, m := range n.Members {
-		if m.Host != "" && !m.IsHost {
+		if m.Host != "" && !m.IsHost && c.before.ClosesDNS(m.Groups) != c.after.ClosesDNS(m.Groups) {
 			hosts = append(hosts, m.Host)
 		}
 	}

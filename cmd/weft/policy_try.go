@@ -58,7 +58,13 @@ func (p program) tryPolicy(ctx context.Context, find func() (string, error), wor
 	namesNote := p.mistakenNamesNote(p.mistakenNames(ctx, n, tried))
 	n.Policy = tried.String()
 	empty, _ := n.Empty() // The policy has been parsed, so Empty cannot fail.
-	_, err = fmt.Fprint(out, coverageNotes(traffic), warnings.String(), emptyGroupsNote(empty), namesNote)
+	paths, err := p.policyPaths(ctx, find)
+	if err != nil {
+		return err
+	}
+	then := paths.WithPolicy(n.ID, tried)
+	pathNotes := then.LostRoutes(n.ID) + then.Notes(n.ID) + openedPortsNote(paths, n, tried)
+	_, err = fmt.Fprint(out, coverageNotes(traffic), warnings.String(), emptyGroupsNote(empty), namesNote, pathNotes)
 	if err == nil && cuts > 0 {
 		return errReported
 	}

@@ -47,6 +47,10 @@ back whenever a container with this name starts on the network. Otherwise they e
 			until += fmt.Sprintf("\nAfter `docker compose down`, repeat this command: %s may be an automatic subnet.\n"+
 				"Ports outlast a network that is created with weft's IPAM and `subnet:` (docker network create: --subnet).", a.NeedsSubnet)
 		}
+		if a.LacksRoute {
+			until += "\nOther machines get no answer yet: the policy has left the container without a default route. " +
+				remedy.Restart(container.Name).Text("It gets one, and DNS queries then leave unless it has --dns, after: ")
+		}
 		for _, addr := range a.Missing {
 			until += fmt.Sprintf("\nThis host does not have %s: ports there wait for it. If it is mistyped, see `ip -br addr`.", addr)
 		}

@@ -78,6 +78,7 @@ func viaNetwork(n record.Network, br string) datapath.State {
 func viaEndpoint(n record.Network, e record.Endpoint, br string) datapath.State {
 	s := datapath.State{SourceMarks: publishesIPv4Port(e)}
 	if !e.EgressGateway {
+		s.Elements = []datapath.Element{{Set: datapath.SetDivertedPorts, Link: record.HostEnd(e.ID)}}
 		return s
 	}
 	for _, a := range e.Addrs {

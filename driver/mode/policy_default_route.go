@@ -8,15 +8,33 @@ import (
 	"github.com/weftnet/weft/internal/datapath"
 )
 
-// The engine sends the DNS queries of a container with a default route from the host's namespace, past any policy. So
-// under a policy that lets nothing leave, a container gets no default route, as on an internal network. It gets no other
-// routes in its place: they would take the traffic of a second network's default route.
+// The engine sends the DNS queries of a container with a default route from the host's namespace, past any policy. So if
+// a policy closes those queries, the container gets no default route, as on an internal network. It gets no other routes
+// in its place: they would take the traffic of a second network's default route.
+//
+// A container that serves outside clients keeps the route. The host could masquerade the clients instead, but the
+// container's own allow lists would then take them all for its gateway. Such a container closes its queries with --dns.
 //
 // Upstream: Docker 28.5.2: libnetwork/sandbox.go, hasExternalAccess.
 
-// PolicyOmitsDefaultRoute reports whether a container that joins now gets no default route because of the policy.
-func PolicyOmitsDefaultRoute(n record.Network) bool {
-	return n.Options.Egress == record.EgressDriver && n.Options.Policy.LetsNothingLeave()
+// WithRouteChosen returns the record of an endpoint that joins now. publishes is set if its container has a port beyond
+// the host's loopback addresses.
+func WithRouteChosen(n record.Network, e record.Endpoint, publishes bool) record.Endpoint {
+	closesDNS := n.Options.Egress == record.EgressDriver && n.Options.Policy.ClosesDNS(e.Groups)
+	e.KeepsRoute = closesDNS && ServesOutsideClients(n, e, publishes)
+	e.NoDefaultRoute = closesDNS && !e.KeepsRoute
+	e.Unmasqueraded = e.NoDefaultRoute
+	return e
+}
+
+// ServesOutsideClients reports whether outside clients have a path to a container, and the policy may admit them. On an
+// existing bridge, they need no route: the host masquerades the clients of published ports there anyway.
+func ServesOutsideClients(n record.Network, e record.Endpoint, publishes bool) bool {
+	isUnprotected := func(a netip.Prefix) bool {
+		return n.Options.Gateway(record.FamilyOf(a.Addr())) == record.GatewayUnprotected
+	}
+	hasPath := publishes || slices.ContainsFunc(e.Addrs, isUnprotected)
+	return hasPath && n.Options.Bridge == "" && n.Options.Policy.MayAdmitOutside(e.Groups)
 }
 
 // WithoutDefaultRoute returns the Attachment without gateways and default routes.
@@ -28,10 +46,10 @@ func (at Attachment) WithoutDefaultRoute() Attachment {
 
 func isDefaultRoute(r record.Route) bool { return r.Destination.Bits() == 0 }
 
-// noDefaultRouteElements returns the elements by which the host masquerades the clients to which a container has no
-// route. On an existing bridge, it masquerades the clients of published ports anyway, and sees no others.
+// noDefaultRouteElements returns the elements by which the host masquerades the clients of a container that has started
+// without a default route under 1.4.0.
 func noDefaultRouteElements(n record.Network, e record.Endpoint) (list []datapath.Element) {
-	if !e.NoDefaultRoute || n.Options.Bridge != "" {
+	if !e.NoDefaultRoute || e.Unmasqueraded || n.Options.Bridge != "" {
 		return nil
 	}
 	for _, a := range e.Addrs {
@@ -58,8 +76,8 @@ func routedWithoutDefault(n record.Network) (list []netip.Prefix) {
 	return Widest(list)
 }
 
-// HadNoDefaultRoute reports whether the kernel has the elements of a container without a default route for an endpoint.
-func HadNoDefaultRoute(e record.Endpoint, have datapath.State) bool {
+// MasqueradesClients reports whether the kernel has those elements for an endpoint.
+func MasqueradesClients(e record.Endpoint, have datapath.State) bool {
 	return slices.ContainsFunc(e.Addrs, func(a netip.Prefix) bool {
 		return slices.Contains(have.Elements, datapath.Element{Set: datapath.SetNoDefaultRoute, Net: hostPrefix(a.Addr())})
 	})

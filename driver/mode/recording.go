@@ -29,6 +29,11 @@ func recordingElements(n record.Network, e record.Endpoint) []datapath.Element {
 	if Switched(n) { // Containers of other networks may have the same addresses.
 		return list
 	}
+	return append(list, RecordedAddresses(e)...)
+}
+
+// RecordedAddresses returns the elements that make the firewall record what the host routes to and from an endpoint.
+func RecordedAddresses(e record.Endpoint) (list []datapath.Element) {
 	for _, a := range e.Addrs {
 		list = append(list, datapath.Element{Set: datapath.SetRecorded, Net: hostPrefix(a.Addr())})
 	}

@@ -77,6 +77,7 @@ type party struct {
 type row struct {
 	into, outOf []datapath.Element
 	shutOut     []datapath.Class
+	closesDNS   bool
 }
 
 // NewTable returns the Table of a network without containers, or nil if the policy restricts nothing.
@@ -156,9 +157,6 @@ func (t *Table) Network() []datapath.Element {
 	}
 	out := []datapath.Element{{Set: datapath.SetPoliced, Link: t.place.Bridge}}
 	out = append(out, t.zoneElements(t.place.Bridge, datapath.SetOutside, datapath.SetOutsideDefault)...)
-	if !t.place.OwnDNS && t.policy.LetsNothingLeave() {
-		out = append(out, datapath.Element{Set: datapath.SetNoGatewayDNS, Link: t.place.Bridge})
-	}
 	if t.place.Twin && t.place.Tunnel != "" {
 		out = append(out, datapath.Element{Set: datapath.SetFrameTwins, Link: t.place.Tunnel})
 	}
@@ -203,6 +201,9 @@ func (t *Table) Container(c Container) []datapath.Element {
 		host := netip.PrefixFrom(a.Addr(), a.Addr().BitLen())
 		out = append(out, datapath.Element{Set: datapath.SetMember, Net: host, Class: class})
 		put(t.routedRow(r, a.Addr(), c.Groups), datapath.Element{Net: host}, datapath.SetInto, datapath.SetOutOf, datapath.SetShutIn, datapath.SetShutOut)
+		if r.closesDNS && !t.place.OwnDNS {
+			out = append(out, datapath.Element{Set: datapath.SetNoGatewayDNS, Net: host})
+		}
 	}
 	for _, a := range c.OtherAddrs {
 		out = append(out, datapath.Element{Set: datapath.SetMemberAlias, Link: t.place.Bridge, Net: netip.PrefixFrom(a, a.BitLen()), Class: class})
@@ -235,6 +236,7 @@ func (t *Table) Empty(here []Container) []string {
 
 // row returns the elements for traffic between a container and all other parties.
 func (t *rules) row(c Party) (r row) {
+	r.closesDNS = t.policy.ClosesDNS(c.Groups)
 	// Keep only the rules that concern this container, because there may be thousands of rules.
 	into, outOf := t.policy, t.policy
 	into.Egress = t.policy.Leaving()

@@ -59,6 +59,15 @@ func SplitFormer(groups []string) (present, former []string) {
 	return present, former
 }
 
+// JoinFormer reverses [SplitFormer].
+func JoinFormer(present, former []string) []string {
+	groups := slices.Clone(present)
+	for _, group := range former {
+		groups = append(groups, asFormer(strings.TrimSuffix(group, "*")))
+	}
+	return groups
+}
+
 func hasFormer(groups []string, group string) bool {
 	return slices.Contains(groups, asFormer(group)) || slices.Contains(groups, allFormer)
 }

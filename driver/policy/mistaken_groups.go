@@ -26,6 +26,11 @@ var ambiguousSynonyms = map[string]string{"extern": "internet", "external": "int
 // siteName matches a name that ends like a top-level domain. A group such as api.v2 does not.
 var siteName = lazyregexp.New(`\.([a-z]{2,}|xn--[a-z0-9-]+)$`)
 
+// commonSiteName matches a name with a common top-level domain. It is refused in allow rules too, where a mistaken site
+// leaves egress unlimited. Words such as app and web are left out, because groups end with them.
+var commonSiteName = lazyregexp.New(`\.(com|net|org|edu|gov|info|biz|io|ai|co|me|tv|cloud|xyz|eu|` +
+	`at|au|be|br|ca|ch|cn|cz|de|dk|es|fi|fr|it|jp|kr|nl|no|nz|pl|pt|ru|se|uk|us)$`)
+
 // isSitePattern reports whether a word is a site in a form that no group can have: a URL, or a name with a wildcard or a
 // final dot.
 func isSitePattern(word string) bool {
@@ -44,7 +49,7 @@ func (p Policy) CheckGroupNames() error {
 		}
 	}
 	for _, rule := range p.Allow {
-		if err := rule.checkSynonyms(synonyms); err != nil {
+		if err := rule.checkAllowGroups(); err != nil {
 			return fmt.Errorf("allow %s: %w", clip(rule.String()), err)
 		}
 	}
@@ -58,7 +63,18 @@ func IsPlainGroup(word string) bool {
 
 // CanAllow reports whether the allow rules of a new policy can have a word as a group.
 func CanAllow(word string) bool {
-	return checkGroup(word) == nil && synonyms[word] == "" && !input.LooksLikeAddress(word) && !input.IsRange(word)
+	looksLikeOutside := synonyms[word] != "" || commonSiteName().MatchString(word) || input.LooksLikeAddress(word) || input.IsRange(word)
+	return checkGroup(word) == nil && !looksLikeOutside
+}
+
+func (r Rule) checkAllowGroups() error {
+	for _, peer := range r.To {
+		if commonSiteName().MatchString(peer.Group) {
+			return fmt.Errorf("%q would be a group of containers, and limit nothing that leaves; "+
+				"list the site in the network's option egress_allow, or allow its addresses; if it is a group, name it without dots", peer.Group)
+		}
+	}
+	return r.checkSynonyms(synonyms)
 }
 
 func (r Rule) checkDenyGroups() error {

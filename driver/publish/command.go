@@ -34,6 +34,8 @@ type Answer struct {
 	// Renamed lists the addresses of containers that had the requested name earlier, and on which the unpublished ports
 	// are still open.
 	Renamed []string `json:",omitempty"`
+	// LacksRoute is set if the container cannot answer other machines before its next start.
+	LacksRoute bool `json:",omitempty"`
 	// Routes are the routes that the container needs for its replies. The command adds them.
 	Routes []Route `json:",omitempty"`
 }

@@ -1,8 +1,10 @@
 package publish
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -47,4 +49,14 @@ func hostAddress(n record.Network, b plugin.PortBinding) netip.Addr {
 		return b.HostIP
 	}
 	return n.Options.HostBinding
+}
+
+// ReachesBeyondHost reports whether the map has a port that is not for the host alone.
+func (m Map) ReachesBeyondHost(n record.Network) bool {
+	return slices.ContainsFunc(m.Bindings, func(b plugin.PortBinding) bool { return !hostAddress(n, b).IsLoopback() })
+}
+
+// AnyBeyondHost reports the same for mappings of `weft publish`.
+func AnyBeyondHost(n record.Network, list []record.Mapping) bool {
+	return slices.ContainsFunc(list, func(m record.Mapping) bool { return !cmp.Or(m.HostIP, n.Options.HostBinding).IsLoopback() })
 }

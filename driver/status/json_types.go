@@ -183,6 +183,8 @@ type Endpoint struct {
 	FormerGroups []string `json:"formerGroups,omitempty"`
 	// DNSAfterRestart is DNSCloses or DNSOpens if the container's default route is still that of an earlier policy.
 	DNSAfterRestart string `json:"dnsAfterRestart,omitempty"`
+	// OutsideClients is ClientsUnanswered or ClientsMasqueraded if the container publishes ports without a default route.
+	OutsideClients string `json:"outsideClients,omitempty"`
 	// AllowedAddrs are the IP addresses and subnets of the option allowed_addresses.
 	AllowedAddrs []netip.Prefix `json:"allowedAddresses,omitempty"`
 	// EgressGateway is set if this container is the network's egress gateway.
@@ -196,6 +198,8 @@ type Endpoint struct {
 	Announcement string `json:"announcement,omitempty"`
 	// Rates has the endpoint's options for rate limits and packet marking.
 	Rates string `json:"rates,omitempty"`
+	// UnrecordedFlows counts the requests beyond the policy's limit of new flows, whose replies it has dropped.
+	UnrecordedFlows uint64 `json:"unrecordedFlows,omitempty"`
 	// Refused counts the frames that the container sent from addresses that are not its own, or that only a router or
 	// server may send, by reason: mac, address, arp, neighbor, router, dhcp, type.
 	Refused map[string]uint64 `json:"refused,omitempty"`
@@ -258,6 +262,12 @@ func (n Network) Tenant() string { return n.Options["tenant"] }
 
 // These are the values of Endpoint.DNSAfterRestart.
 const (
-	DNSCloses = "closes" // the policy lets nothing leave, but the engine still forwards the container's DNS queries
-	DNSOpens  = "opens"  // the policy lets something leave, but the container has no default route
+	DNSCloses = "closes" // the policy closes the container's DNS queries, but the engine still forwards them
+	DNSOpens  = "opens"  // the container needs a default route, and has none
+)
+
+// These are the values of Endpoint.OutsideClients. A restart of the container ends both.
+const (
+	ClientsUnanswered  = "unanswered"  // it has gained its clients since its start, and cannot reply
+	ClientsMasqueraded = "masqueraded" // it has started under 1.4.0, and sees all clients at the gateway's address
 )

@@ -27,7 +27,7 @@ const (
 // Switched reports whether the set is in the table bridge weft rather than in inet weft.
 func (s Set) Switched() bool {
 	switch s {
-	case SetPorts, SetSenders, SetSources, SetSourceNets, SetBindings, SetFrameRecorded:
+	case SetPorts, SetSenders, SetSources, SetSourceNets, SetBindings, SetFrameRecorded, SetForeignPorts:
 		return true
 	default:
 		return s.framePoliced()

@@ -86,6 +86,11 @@ const (
 const (
 	SetDiverted    Set = "diverted"     // Link is a bridge with an egress gateway
 	SetDivertedNet Set = "diverted_net" // Net is the subnet of a bridge with an egress gateway
+	// SetDivertedPorts (Link) has the bridge ports of the containers behind such a gateway. No rule consults it: the kernel
+	// layer derives SetForeignPorts from it.
+	SetDivertedPorts Set = "diverted_ports"
+	// SetForeignPorts (Link) has the ports of the same containers on the bridges of other programs. It is in no State.
+	SetForeignPorts Set = "foreign_ports"
 )
 
 // The sets for the further networks of containers behind an egress gateway. Through these, they reach only PrivateNets.
@@ -180,7 +185,7 @@ func (e Element) Key() Element {
 		e.ToPort = 0
 	case SetMember, SetMemberAlias, SetRoutedMember, SetOutside, SetOutsideDefault, SetFramePort, SetFrameRemote, SetFrameZone, SetFrameZoneDefault:
 		e.Class = 0
-	case SetInto, SetOutOf, SetFrameInto, SetFrameOutOf:
+	case SetInto, SetOutOf, SetFrameInto, SetFrameOutOf, SetPortRuleClients, SetPortRuleDefault, SetPortRuleHost:
 		e.Deny = false
 	default:
 	}

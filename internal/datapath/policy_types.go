@@ -20,8 +20,14 @@ const (
 	// SetRoutedMember has Link (the bridge of a routed network), Net (a container's address on another host) and Class.
 	SetRoutedMember Set = "routed_member"
 
-	// SetNoGatewayDNS (Link) has the bridges on which the policy also decides about port 53 of the gateway.
+	// SetNoGatewayDNS (Net) has the addresses of the containers whose policy also decides about port 53 of the gateway.
 	SetNoGatewayDNS Set = "no_gateway_dns"
+
+	// These sets have the ports of a container that the policy of another of its networks names. Proto, Port and More are
+	// the ports, and Deny is the verdict.
+	SetPortRuleClients Set = "port_rule_clients" // for the clients in Net, at the container's address To
+	SetPortRuleDefault Set = "port_rule_default" // for all other clients, at the container's address Net
+	SetPortRuleHost    Set = "port_rule_host"    // for this host, at the container's address Net
 
 	// Sets of the table bridge weft, for frames between the ports of a bridge.
 	SetFramePort    Set = "frame_port"        // Link is a container's bridge port, and Class its policy class
@@ -53,6 +59,11 @@ func (s Set) Policed() bool {
 // Policed reports whether the element belongs to a policy.
 func (e Element) Policed() bool { return e.Set.Policed() }
 
+// HasPortRules reports whether the set applies a policy to a container's address on another network.
+func (s Set) HasPortRules() bool {
+	return s == SetPortRuleClients || s == SetPortRuleDefault || s == SetPortRuleHost
+}
+
 func (s Set) framePoliced() bool {
 	switch s {
 	case SetFramePort, SetFrameRemote, SetFrameZone, SetFrameZoneDefault, SetFrameInto, SetFrameOutOf, SetFrameShutIn, SetFrameShutOut, SetFrameTwins:
@@ -79,3 +90,7 @@ func (c Class) Bytes() []byte { return []byte{byte(c >> 8), byte(c), byte(c), by
 
 // String returns the class as nft prints it.
 func (c Class) String() string { return fmt.Sprintf("%x:%x", uint16(c), uint16(c<<8|c>>8)) }
+
+// UnrecordedFlows is the reason under which the firewall counts, beside the frames that anti-spoofing has dropped, the
+// requests of a bridge port beyond its limit of new flows.
+const UnrecordedFlows = "flows"

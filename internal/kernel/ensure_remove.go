@@ -194,6 +194,9 @@ func (k *Kernel) Remove(ctx context.Context, s datapath.State) error {
 	if slices.ContainsFunc(rules, isHostSubInterface) {
 		k.updateOnLinkRule(ctx)
 	}
+	if slices.ContainsFunc(rules, isDivertedPort) {
+		errs = append(errs, k.FollowForeignPorts(ctx))
+	}
 	if s.Hook {
 		_, err := k.hook.Remove(ctx)
 		errs = append(errs, err)
@@ -274,6 +277,9 @@ func (k *Kernel) Owned(ctx context.Context) (datapath.State, error) {
 		return datapath.State{}, err
 	}
 	if err := k.refreshClientLinks(ctx); err != nil {
+		return datapath.State{}, err
+	}
+	if err := k.FollowForeignPorts(ctx); err != nil {
 		return datapath.State{}, err
 	}
 	k.movesSeen.Store(moves)

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/weftnet/weft/internal/supervise"
+
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
@@ -87,6 +89,9 @@ type Kernel struct {
 	forwarding4, forwarding6 forwarding
 
 	clientLinksMu sync.Mutex // clientLinksMu keeps an older list of links from replacing a newer one
+
+	vethsChanged   chan struct{} // wakes followForeignPorts
+	foreignPortsMu sync.Mutex    // foreignPortsMu does for FollowForeignPorts what clientLinksMu does
 }
 
 // New opens the sockets to the kernel, in the calling thread's network namespace. It changes
@@ -146,6 +151,8 @@ func New(c Config) (_ *Kernel, err error) {
 	k.hostRedirects = k.returns.HostRedirects()
 	k.sourceFilters = k.returns.SourceFilters()
 	k.links.BeforeHostChildUp = k.filterSource
+	k.vethsChanged = make(chan struct{}, 1)
+	k.links.AfterVethChange = func() { supervise.Wake(k.vethsChanged) }
 	return k, nil
 }
 

@@ -27,6 +27,22 @@ func (k *Kernel) Probe(ctx context.Context, link string, a netip.Addr) (holder d
 	return holder, taken, err
 }
 
+// FindIPv6Router asks a link for a router that offers a default route. Without one, it takes almost 4 s. On a link that is
+// missing or not connected, it finds none.
+func (k *Kernel) FindIPv6Router(ctx context.Context, link string) (router datapath.MAC, found bool, err error) {
+	index, err := k.links.Index(link)
+	if errors.Is(err, datapath.ErrAbsent) {
+		return router, false, nil
+	}
+	if err != nil {
+		return router, false, err
+	}
+	if connected, err := k.links.Connected(link); !connected || err != nil {
+		return router, false, err
+	}
+	return lan.FindRouter(ctx, index, k.probeInterval)
+}
+
 // CarrierChanges returns how often the carrier of a link has come or gone, or 0 for a link that is missing.
 func (k *Kernel) CarrierChanges(link string) int {
 	l, _ := k.links.Get(link)

@@ -27,6 +27,7 @@ func (k *Kernel) Watch(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	linksChanged := make(chan struct{}, 1)
 	tasks.Go(func() { k.followClientLinks(ctx, linksChanged) })
+	tasks.Go(func() { k.followForeignPorts(ctx) })
 	links := func(ctx context.Context, damaged func()) error {
 		defer k.listening.Store(false)
 		return k.links.Watch(ctx, damaged, func() {

@@ -44,8 +44,11 @@ type Config struct {
 	Find func(name string, from netip.Addr) (list []netip.Addr, ok bool)
 	// Name returns the name of an address, or "". ok is false if this server is not authoritative for the address.
 	Name func(a, from netip.Addr) (name string, ok bool)
-	// Forward sends queries for other names to this host's resolvers.
-	Forward bool
+	// Forwards reports whether a client's queries for other names go to this host's resolvers. It may be nil.
+	Forwards func(from netip.Addr) bool
+	// HasRecords reports whether a client gets the SRV and TXT records of a name from those resolvers, whatever Find and
+	// Forwards say. It may be nil.
+	HasRecords func(name string, from netip.Addr) bool
 	// Blocked reports whether a forwarded answer with this address for the name is replaced by "no such name". It may
 	// be nil.
 	Blocked func(name string, a netip.Addr) bool
@@ -204,6 +207,9 @@ func (s *server) find(q *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 	question := q.Question[0]
 	name := strings.ToLower(strings.TrimSuffix(question.Name, "."))
 	head := dns.RR_Header{Name: question.Name, Rrtype: question.Qtype, Class: dns.ClassINET, Ttl: ttl}
+	if isSRVOrTXT(question.Qtype) && s.HasRecords != nil && s.HasRecords(name, from) {
+		return s.answerWithRecords(a, name, from)
+	}
 	if addr, ok := parseReverseName(name); ok {
 		if name, ok := s.Name(addr, from); ok {
 			a.Authoritative = true
@@ -233,7 +239,8 @@ func (s *server) find(q *dns.Msg, from netip.Addr, tcp bool) *dns.Msg {
 		a.Authoritative = true
 		return a.SetRcode(q, dns.RcodeNameError)
 	}
-	if !s.Forward || question.Qtype == dns.TypeAXFR || question.Qtype == dns.TypeIXFR || !s.limits.waiting.Begin(from, maxForwarded) {
+	forwards := s.Forwards != nil && s.Forwards(from)
+	if !forwards || question.Qtype == dns.TypeAXFR || question.Qtype == dns.TypeIXFR || !s.limits.waiting.Begin(from, maxForwarded) {
 		return a.SetRcode(q, dns.RcodeRefused) // after REFUSED, the engine queries its next DNS server
 	}
 	defer s.limits.waiting.End(from)

@@ -139,7 +139,7 @@ func TestUnknownNamesAreForwardedWithFailover(t *testing.T) {
 	})
 	list := []string{bad, good}
 	at := serve(t, func(c *Config) {
-		c.Forward, c.upstream = true, func() []string { return list }
+		c.Forwards, c.upstream = always, func() []string { return list }
 	})
 	a, _, err := (&dns.Client{Timeout: waittest.Timeout}).Exchange(new(dns.Msg).SetQuestion("example.org.", dns.TypeA), at)
 	if err != nil {
@@ -155,7 +155,7 @@ func TestUnknownNamesAreForwardedWithFailover(t *testing.T) {
 		t.Errorf("a whole zone: %s", got)
 	}
 	at = serve(t, func(c *Config) {
-		c.Forward, c.upstream = true, func() []string { return []string{bad} }
+		c.Forwards, c.upstream = always, func() []string { return []string{bad} }
 	})
 	if got := query(t, "udp", at, "example.org.", dns.TypeA); got != "SERVFAIL" {
 		t.Errorf("no resolver answers: %s", got)
@@ -173,7 +173,7 @@ func TestEDNSOptionsAreNotForwarded(t *testing.T) {
 		a.IsEdns0().Option = []dns.EDNS0{&dns.EDNS0_NSID{Code: dns.EDNS0NSID, Nsid: "aa"}}
 		_ = w.WriteMsg(a)
 	})
-	at := serve(t, func(c *Config) { c.Forward, c.upstream = true, func() []string { return []string{far} } })
+	at := serve(t, func(c *Config) { c.Forwards, c.upstream = always, func() []string { return []string{far} } })
 	opt := func(version uint8, do bool) dns.RR {
 		o := new(dns.Msg).SetEdns0(4096, do).IsEdns0()
 		o.SetVersion(version)
@@ -234,7 +234,7 @@ func TestReplacedResolvConfIsReported(t *testing.T) {
 	defer func() { _ = f.Close() }()
 	var told atomic.Int32
 	at := serve(t, func(c *Config) {
-		c.Forward, c.Outdated = true, func() { told.Add(1) }
+		c.Forwards, c.Outdated = always, func() { told.Add(1) }
 		c.conf = fmt.Sprintf("/proc/self/fd/%d", f.Fd()) // this path keeps pointing to the old file, as a bind mount does
 	})
 	for replaced, want := range []int32{0, 1} {
@@ -448,3 +448,5 @@ func TestLoopbackFindsResolverButSkipsLoneResolved(t *testing.T) {
 		}
 	}
 }
+
+func always(netip.Addr) bool { return true }

@@ -30,14 +30,7 @@ func lookup(ctx context.Context, name string, upstream func() []string) (list []
 	s := &server{upstream: upstream, ctx: ctx}
 	answers := make(chan answer, 2)
 	for _, kind := range []uint16{dns.TypeA, dns.TypeAAAA} {
-		go func() {
-			q := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind)
-			got := s.forward(q, false)
-			if got != nil && got.Truncated {
-				got = s.forward(q, true)
-			}
-			answers <- answer{got, kind == dns.TypeAAAA}
-		}()
+		go func() { answers <- answer{s.ask(name, kind), kind == dns.TypeAAAA} }()
 	}
 	ttl, failed := time.Hour, 0
 	for range 2 {
@@ -72,6 +65,40 @@ func lookup(ctx context.Context, name string, upstream func() []string) (list []
 		err = errors.New("the host's resolvers do not answer")
 	}
 	return nil, 0, fmt.Errorf("look up %s: %w", name, err)
+}
+
+// ask sends the host's resolvers a query that has only a name and a type. It returns nil if none answers.
+func (s *server) ask(name string, kind uint16) *dns.Msg {
+	q := new(dns.Msg).SetQuestion(dns.Fqdn(name), kind)
+	got := s.forward(q, false)
+	if got != nil && got.Truncated {
+		return s.forward(q, true)
+	}
+	return got
+}
+
+func isSRVOrTXT(kind uint16) bool { return kind == dns.TypeSRV || kind == dns.TypeTXT }
+
+// answerWithRecords completes a reply with the records of its question. It leaves out the addresses that a resolver adds,
+// so the client has to ask for them.
+func (s *server) answerWithRecords(reply *dns.Msg, name string, from netip.Addr) *dns.Msg {
+	if !s.limits.waiting.Begin(from, maxForwarded) {
+		reply.Rcode = dns.RcodeRefused
+		return reply
+	}
+	defer s.limits.waiting.End(from)
+	got := s.ask(name, reply.Question[0].Qtype)
+	if got == nil {
+		reply.Rcode = dns.RcodeServerFailure
+		return reply
+	}
+	reply.Rcode = got.Rcode
+	for _, r := range got.Answer {
+		if kind := r.Header().Rrtype; isSRVOrTXT(kind) || kind == dns.TypeCNAME {
+			reply.Answer = append(reply.Answer, r)
+		}
+	}
+	return reply
 }
 
 // Loopback returns the first resolver of this host with an IPv4 loopback address, or "".

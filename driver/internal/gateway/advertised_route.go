@@ -1,27 +1,42 @@
 package gateway
 
 import (
+	"context"
 	"fmt"
 	"net/netip"
 	"slices"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/datapath"
 )
+
+// FindRouter asks a link for an IPv6 router.
+type FindRouter func(ctx context.Context, link string) (router datapath.MAC, found bool, err error)
 
 // CheckStaysClosed rejects IPv6 on a network without egress if the LAN has an IPv6 router. The container's kernel takes
 // a default route from the router's advertisements, which weft cannot keep from it.
-func (l LAN) CheckStaysClosed(n record.Network) error {
-	at := slices.IndexFunc(l.Routers, netip.Addr.Is6)
-	if at < 0 || l.Traits.Routed || !n.Has(record.IPv6) {
+func (l LAN) CheckStaysClosed(ctx context.Context, n record.Network, find FindRouter) error {
+	option := "egress=none"
+	if n.Internal {
+		option = "--internal"
+	}
+	isClosed := n.Internal || n.Options.Egress == record.EgressNone
+	if !isClosed || l.Traits.LAN == "" || l.Traits.Routed || !n.Has(record.IPv6) {
 		return nil
 	}
-	const format = "--ipv6 (Compose: enable_ipv6): the router %s on %s can give containers a default route in spite of %s; " +
-		"leave IPv6 out, or use a link without that router"
-	switch {
-	case n.Internal:
-		return fmt.Errorf(format, l.Routers[at], l.Traits.LAN, "--internal")
-	case n.Options.Egress == record.EgressNone:
-		return fmt.Errorf(format, l.Routers[at], l.Traits.LAN, "egress=none")
+	refusal := func(router fmt.Stringer) error {
+		return fmt.Errorf("--ipv6 (Compose: enable_ipv6): the router %s on %s can give containers a default route in spite of %s; "+
+			"leave IPv6 out, or use a link without that router", router, l.Traits.LAN, option)
+	}
+	if at := slices.IndexFunc(l.Routers, netip.Addr.Is6); at >= 0 {
+		return refusal(l.Routers[at])
+	}
+	router, found, err := find(ctx, l.Traits.LAN)
+	if err != nil {
+		return fmt.Errorf("look for an IPv6 router on %s: %w", l.Traits.LAN, err)
+	}
+	if found {
+		return refusal(router)
 	}
 	return nil
 }

@@ -48,6 +48,10 @@ func (l *List) AddAttempts(changes map[datapath.Attempt]uint64, r Resolver, judg
 	}
 	for _, c := range found {
 		verdict := judge.Decide(c)
+		proto := datapath.Proto(c.Protocol)
+		if rules, named := r.portRulesFor(c.From.Address, c.To.Address, proto, c.Port); named && c.To.isLocal() && !c.From.party().Member {
+			verdict, _ = rules.Decide(c.From.party(), proto, c.Port)
+		}
 		c.Allowed, c.By = verdict.Allowed, verdict.By
 		c.Probe = isProbe(c, r.Probes)
 		if !c.Allowed {

@@ -19,6 +19,7 @@ type Local struct {
 	record.Endpoint
 	Name       string
 	OtherAddrs []netip.Addr // OtherAddrs has the container's addresses on its other networks.
+	PortRules  policy.PortRules
 }
 
 // at returns the container as an End with one of its addresses.
@@ -94,6 +95,9 @@ type Resolver struct {
 // Connection returns an attempt as a connection of the network, without a count or a verdict. It returns false if the
 // attempt belongs to another network, or is not listed.
 func (r Resolver) Connection(a datapath.Attempt) (Connection, bool) {
+	if server, named := r.serverOfNamedPort(a); named {
+		return Connection{From: r.end(a.From), To: server, Protocol: Protocol(a.Proto), Port: a.Port}, true
+	}
 	if !r.mayConcern(a) {
 		return Connection{}, false
 	}
@@ -115,6 +119,30 @@ func (r Resolver) Connection(a datapath.Attempt) (Connection, bool) {
 		return c, c.To.isLocal()
 	}
 	return r.ofFrame(c, owner)
+}
+
+// portRulesFor returns the rules of an attempt by an outside client, if the policy of another of the server's networks
+// names the port.
+func (r Resolver) portRulesFor(from, to netip.Addr, proto datapath.Proto, port uint16) (policy.PortRules, bool) {
+	server := r.Others[to]
+	if !server.PortRules.Names(proto, port) {
+		return policy.PortRules{}, false
+	}
+	client, isContainer := r.Others[from]
+	isOnClientsNetwork := func(a netip.Addr) bool { return r.Others[a].Network == client.Network }
+	return server.PortRules, !isContainer || !slices.ContainsFunc(append([]netip.Addr{to}, server.OtherAddrs...), isOnClientsNetwork)
+}
+
+// serverOfNamedPort returns the container of the network that an outside client tries to reach at a port that this
+// network's policy names, and that the container has on another.
+func (r Resolver) serverOfNamedPort(a datapath.Attempt) (End, bool) {
+	server := r.Now.byOtherAddr[a.To]
+	if server == nil || a.Link != "" {
+		return End{}, false
+	}
+	rules, named := r.portRulesFor(a.From, a.To, a.Proto, a.Port)
+	isThisNetwork := func(m policy.Membership) bool { return m.Network == server.Network && m.Names(a.Proto, a.Port) }
+	return server.at(a.To), named && slices.ContainsFunc(rules.Others, isThisNetwork)
 }
 
 // mayConcern is false for most attempts of other networks. It is cheap, because each network gets all attempts.

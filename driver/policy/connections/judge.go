@@ -9,13 +9,11 @@ import (
 type Judge struct {
 	policy  policy.Policy
 	context Context
-	// gatewayDNS is set if containers reach port 53 of their gateway, whatever the rules say.
-	gatewayDNS bool
 }
 
 // NewJudge returns the Judge for a policy on a network.
 func NewJudge(p policy.Policy, c Context) Judge {
-	return Judge{policy: p.ForRouted(c.RoutedSubnets).WithOnLink(c.OnLink), context: c, gatewayDNS: c.OwnDNS || !p.LetsNothingLeave()}
+	return Judge{policy: p.ForRouted(c.RoutedSubnets).WithOnLink(c.OnLink), context: c}
 }
 
 // Decide returns what the firewall does with a connection under the policy.
@@ -25,7 +23,7 @@ func (j Judge) Decide(c Connection) policy.Decision {
 	switch {
 	case c.To.Kind == Gateway && proto == policy.ICMP:
 		return policy.Decision{Allowed: true, By: "the gateway, which always answers pings"}
-	case c.To.Kind == Gateway && isDNS && j.gatewayDNS:
+	case c.To.Kind == Gateway && isDNS && (j.context.OwnDNS || !j.policy.ClosesDNS(from.Groups)):
 		return policy.Decision{Allowed: true, By: "the gateway, which always serves DNS"}
 	case j.context.EgressAllow && from.Member && !to.Member: // What egress_allow refuses never gets to the record.
 		return policy.Decision{Allowed: true, By: "egress_allow"}

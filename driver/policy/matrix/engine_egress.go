@@ -34,7 +34,7 @@ func (s side) bypassed(q Question) bool {
 	if s.network.member(outside).IsHost { // The address of weft expose is on the network's own bridge.
 		return false
 	}
-	isNamed := func(m Member) bool { return m.matches(inside) }
+	isNamed := func(m Member) bool { return m.Matches(inside) }
 	if slices.ContainsFunc(s.network.Members, isNamed) {
 		return s.network.bypassed(s.from, s.to, isNamed)
 	}
@@ -52,7 +52,7 @@ func (s side) exceptions(p policy.Policy, q Question) (text string) {
 	if host := s.network.member(inside).Host; host != "" {
 		text += ", unless host " + host + " has egress=engine"
 	}
-	if s.network.HasIngressPorts() && (s.to.Member || p.LetsNothingLeave()) {
+	if s.network.HasIngressPorts() && (s.to.Member || p.ClosesDNS(s.from.Groups)) {
 		text += ", unless its service has ports on Docker's ingress network"
 	}
 	return text

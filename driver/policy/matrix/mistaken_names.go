@@ -39,7 +39,7 @@ func (n Network) MistakenNames(next policy.Policy, services map[string]Service) 
 		if member.IsHost {
 			continue
 		}
-		words := slices.DeleteFunc(slices.Clone(empty), func(word string) bool { return !member.isCalled(word, services[member.Endpoint]) })
+		words := slices.DeleteFunc(slices.Clone(empty), func(word string) bool { return !member.IsCalled(word, services[member.Endpoint]) })
 		groups, former := policy.SplitFormer(member.Groups)
 		if len(former) > 0 { // The rules are right, and the container has lost its option.
 			words = nil
@@ -68,12 +68,25 @@ func (n Network) MistakenNames(next policy.Policy, services map[string]Service) 
 	return m
 }
 
+// MissedDeny returns a deny rule that has the container's name or service as a group, which the container is not in.
+func (m Member) MissedDeny(p policy.Policy, service Service) (rule policy.Rule, group string, found bool) {
+	own := p.GroupsForDeny(m.Groups)
+	for _, rule := range p.Deny {
+		for _, group := range (policy.Policy{Deny: []policy.Rule{rule}}).Groups() {
+			if !slices.Contains(own, group) && m.IsCalled(group, service) {
+				return rule, group, true
+			}
+		}
+	}
+	return policy.Rule{}, "", false
+}
+
 // replicaNumber matches the end of a name that Compose has given to a container.
 var replicaNumber = lazyregexp.New(`-\d+$`)
 
-// isCalled reports whether a word is a container's name or service, with or without the name of its own project. Only
+// IsCalled reports whether a word is a container's name or service, with or without the name of its own project. Only
 // the name tells the service of a container on another host.
-func (m Member) isCalled(word string, service Service) bool {
+func (m Member) IsCalled(word string, service Service) bool {
 	spell := func(name string) string {
 		return strings.NewReplacer("_", "-", ".", "-").Replace(strings.ToLower(name))
 	}

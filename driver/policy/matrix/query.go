@@ -28,6 +28,8 @@ type Answer struct {
 	Network string `json:"network"` // the network whose policy decides
 	Allowed bool   `json:"allowed"`
 	By      string `json:"by"` // the rule or the option that decides
+	// Notes say what else the user should know of the paths.
+	Notes []string `json:"notes,omitempty"`
 }
 
 // ParsePorts parses the last arguments of a query: nothing, or a protocol and perhaps a port, such as "tcp 80".
@@ -148,7 +150,7 @@ func (n Network) resolve(list []Network, word string) (p policy.Party, ok bool) 
 	}
 	for _, o := range list {
 		for _, m := range o.Members {
-			if o.ID != n.ID && m.matches(word) && len(m.Addrs) > 0 {
+			if o.ID != n.ID && m.Matches(word) && len(m.Addrs) > 0 {
 				return policy.Party{Addr: m.Addrs[0]}, true
 			}
 		}
@@ -156,11 +158,28 @@ func (n Network) resolve(list []Network, word string) (p policy.Party, ok bool) 
 	return p, false
 }
 
-// matches reports whether a word is the container's name, address or the start of its ID.
-func (m Member) matches(word string) bool {
+// Matches reports whether a word is the container's name, address or the start of its ID.
+func (m Member) Matches(word string) bool {
 	a, err := netip.ParseAddr(word)
 	isID := m.Endpoint != "" && len(word) >= 4 && strings.HasPrefix(m.Endpoint, word)
 	return slices.Contains(m.Names, word) || isID || err == nil && slices.Contains(m.Addrs, a)
+}
+
+// IsIn reports whether a word is one of the container's groups.
+func (m Member) IsIn(word string) bool { return slices.Contains(m.Groups, strings.ToLower(word)) }
+
+// Outside returns the party for a word that stands for this host or for addresses outside all networks.
+func Outside(list []Network, word string) (p policy.Party, isOutside bool) {
+	for _, n := range list {
+		found, known := n.find(word)
+		if found.Member {
+			return p, false
+		}
+		if known && (!isOutside || found.Host) {
+			p, isOutside = found, true
+		}
+	}
+	return p, isOutside
 }
 
 // Is reports whether a word is the network's name or the start of its ID.
@@ -187,20 +206,20 @@ func unknownPeerError(list []Network, q Question) error {
 // find resolves a word to a party of the network. A container wins over a group with the same name.
 func (n Network) find(word string) (p policy.Party, ok bool) {
 	for _, m := range n.Members {
-		if m.matches(word) {
+		if m.Matches(word) {
 			return policy.Party{Member: !m.IsHost, Groups: m.Groups, Host: m.IsHost}, true
 		}
 	}
 	a, err := netip.ParseAddr(word)
 	pol, _ := policy.Parse(n.Policy) // Ask reports a policy that does not parse
 	switch group := strings.ToLower(word); {
+	case word == "host", slices.Contains(n.HostAddrs, a):
+		return policy.Party{Host: true}, true
 	case err == nil:
 		return policy.Party{Addr: a}, true
-	case word == "host":
-		return policy.Party{Host: true}, true
 	case word == "lan", word == "internet":
 		return policy.Party{Addr: sampleAddr(pol, word == "lan")}, true
-	case slices.Contains(pol.Groups(), group), slices.ContainsFunc(n.Members, func(m Member) bool { return slices.Contains(m.Groups, group) }):
+	case slices.Contains(pol.Groups(), group), slices.ContainsFunc(n.Members, func(m Member) bool { return m.IsIn(group) }):
 		return policy.Party{Member: true, Groups: []string{group}}, true
 	}
 	return p, false

@@ -25,7 +25,7 @@ func (s side) decide(p policy.Policy, q Question) policy.Decision {
 
 // member returns the container that a word names, or the zero Member.
 func (n Network) member(word string) Member {
-	if i := slices.IndexFunc(n.Members, func(m Member) bool { return m.matches(word) }); i >= 0 {
+	if i := slices.IndexFunc(n.Members, func(m Member) bool { return m.Matches(word) }); i >= 0 {
 		return n.Members[i]
 	}
 	return Member{}

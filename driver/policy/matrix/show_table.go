@@ -42,6 +42,8 @@ type Network struct {
 	// network has no policy.
 	EgressGateway string   `json:"wayOut,omitempty"`
 	Members       []Member `json:"members"`
+	// HostAddrs has this host's addresses, if a command has asked for them.
+	HostAddrs []netip.Addr `json:"hostAddresses,omitempty"`
 	// Twins has the IDs of the overlapping networks, which use the same addresses on other Ethernet segments.
 	Twins []string `json:"twins,omitempty"`
 	// OtherPolicies has the policies that other hosts of an overlay apply in place of Policy.

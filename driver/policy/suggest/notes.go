@@ -77,14 +77,14 @@ func (t Traffic) leftOpen(rules []policy.Rule) (warnings []string) {
 	return warnings
 }
 
-// notes explains a suggested policy.
-func (t Traffic) notes(p policy.Policy) (notes []string) {
-	switch {
-	case t.hasEgressAllow():
+// notes explains a suggested policy. forRoute is the result of ruleForDefaultRoute.
+func (t Traffic) notes(forRoute []policy.Rule) (notes []string) {
+	if t.hasEgressAllow() {
 		notes = append(notes, "egress_policy is any, because egress_allow decides what may leave")
-	case p.LetsNothingLeave() && !t.present.LetsNothingLeave():
-		notes = append(notes, "nothing may leave, so from their next start, containers look up no outside names, have no default route, "+
-			"and see all clients at the gateway's address; to avoid that, add: allow * -> lan udp 53")
+	}
+	for _, rule := range forRoute {
+		notes = append(notes, fmt.Sprintf("allow %s was not recorded; without a rule that leads out, containers lose their default route, "+
+			"outside names, and the published ports at this host's addresses", rule))
 	}
 	if len(t.present.Deny) > 0 {
 		notes = append(notes, "the deny rules of the present policy stay")

@@ -86,6 +86,7 @@ func member(e connections.End) matrix.Member {
 
 func TestSuggestionHasNarrowRulesAndExplainsTheRest(t *testing.T) {
 	const closed, open = "policy=closed; egress_policy=none; ", "policy=closed; egress_policy=any; "
+	const forRoute = "; allow * -> lan udp 53"
 	scanned := listOf("h1", tcp(web, db, 5432), tcp(container("nmap", "fd00::9", "tools"), db, 5432))
 	scanned.LimitedClients = []connections.End{container("nmap", "10.6.0.9", "tools")}
 	flooded := listOf("h1", tcp(site, web, 80))
@@ -104,10 +105,10 @@ func TestSuggestionHasNarrowRulesAndExplainsTheRest(t *testing.T) {
 			want: closed + "allow host -> web tcp 80; allow lan -> web tcp 80; allow web -> db tcp 80-81,5432 udp 53 icmp; allow web -> internet tcp 443",
 		},
 		{
-			name:    "the gateway's ping needs no rule, and then nothing leaves",
+			name:    "the gateway's ping needs no rule, but the default route does",
 			lists:   []connections.Network{listOf("h1", tcp(web, db, 80), worked(web, gateway, policy.ICMP, 0))},
-			want:    closed + "allow web -> db tcp 80",
-			comment: "to avoid that, add: allow * -> lan udp 53",
+			want:    closed + "allow web -> db tcp 80" + forRoute,
+			comment: "allow * -> lan udp 53 was not recorded",
 		},
 		{
 			name:  "the gateway's DNS needs a rule if nothing else leaves",
@@ -122,7 +123,7 @@ func TestSuggestionHasNarrowRulesAndExplainsTheRest(t *testing.T) {
 		{
 			name:  "nor with dns=true",
 			lists: []connections.Network{with(listOf("h1", worked(web, gateway, datapath.UDP, 53), tcp(web, db, 80)), connections.Context{OwnDNS: true})},
-			want:  closed + "allow web -> db tcp 80",
+			want:  closed + "allow web -> db tcp 80" + forRoute,
 		},
 		{
 			name:    "on-link prefix",
@@ -133,7 +134,7 @@ func TestSuggestionHasNarrowRulesAndExplainsTheRest(t *testing.T) {
 		{
 			name:    "no group",
 			lists:   []connections.Network{listOf("h1", tcp(web, on("h2", plain), 80), tcp(end(connections.Unknown, "10.6.0.77"), container("cam", "10.6.0.5", "_cam"), 81))},
-			want:    closed + "allow * -> * tcp 81; allow web -> * tcp 80",
+			want:    closed + "allow * -> * tcp 81; allow web -> * tcp 80" + forRoute,
 			comment: "# warning: * covers all containers, and stands for those without a group: 10.6.0.77, cam, plain on h2;",
 		},
 		{
@@ -142,51 +143,51 @@ func TestSuggestionHasNarrowRulesAndExplainsTheRest(t *testing.T) {
 				member(container("plain", "10.6.0.8", "jobs")), member(on("h2", container("", "10.6.0.9", "cache"))),
 			}},
 			lists:   []connections.Network{listOf("h1", tcp(plain, on("h2", container("", "10.6.0.9")), 6379))},
-			want:    closed + "allow jobs -> cache tcp 6379",
+			want:    closed + "allow jobs -> cache tcp 6379" + forRoute,
 			comment: "# warning: the connections on h2 are missing",
 		},
 		{
 			name:    "the narrowest of several groups",
 			network: matrix.Network{Members: []matrix.Member{member(container("idle", "10.6.0.7", "all-apps", "idle"))}},
 			lists:   []connections.Network{listOf("h1", tcp(container("api", "10.6.0.6", "all-apps", "api"), db, 80))},
-			want:    closed + "allow api -> db tcp 80",
+			want:    closed + "allow api -> db tcp 80" + forRoute,
 			comment: "# warning: no connection was seen of idle\n",
 		},
 		{
 			name:    "a protocol without a name",
 			lists:   []connections.Network{listOf("h1", worked(web, db, 47, 0), worked(web, db, datapath.UDP, 500))},
-			want:    closed + "allow web -> db; deny web -> db udp 1-499,501-65535 tcp sctp icmp",
+			want:    closed + "allow web -> db" + forRoute + "; deny web -> db udp 1-499,501-65535 tcp sctp icmp",
 			comment: "# warning: allow web -> db has no ports",
 		},
 		{
 			name:    "refused",
 			lists:   []connections.Network{listOf("h1", tcp(web, db, 80), refused(tcp(db, web, 22)))},
-			want:    closed + "allow web -> db tcp 80",
+			want:    closed + "allow web -> db tcp 80" + forRoute,
 			comment: "# left out, because a policy has refused them:\n#   allow db -> web tcp 22\n",
 		},
 		{
 			name:    "unanswered",
 			lists:   []connections.Network{listOf("h1", tcp(web, db, 80), unanswered(tcp(web, db, 22)), worked(web, db, datapath.UDP, 0))},
-			want:    closed + "allow web -> db tcp 80",
+			want:    closed + "allow web -> db tcp 80" + forRoute,
 			comment: "# left out, because no server has accepted them:\n#   allow web -> db tcp 22\n",
 		},
 		{
 			name:    "a scanner, also at its other address and in another host's list",
 			lists:   []connections.Network{scanned, listOf("h2", tcp(on("h1", container("", "10.6.0.9", "tools")), container("cache", "10.6.0.8", "cache"), 6379))},
-			want:    closed + "allow web -> db tcp 5432",
+			want:    closed + "allow web -> db tcp 5432" + forRoute,
 			comment: "as a port scan does:\n#   allow tools -> cache tcp 6379\n#   allow tools -> db tcp 5432\n",
 		},
 		{
 			name:    "too many clients",
 			lists:   []connections.Network{flooded},
-			want:    closed + "allow internet -> web tcp 80",
+			want:    closed + "allow internet -> web tcp 80" + forRoute,
 			comment: "more than weft records for web\n",
 		},
 		{
 			name:    "the present policy's subnets and deny rules",
 			network: matrix.Network{Policy: "policy=closed; allow 192.168.1.0/24 -> web; deny web -> db tcp 22"},
 			lists:   []connections.Network{listOf("h1", tcp(laptop, web, 80), tcp(web, db, 22))},
-			want:    closed + "allow 192.168.1.0/24 -> web tcp 80; deny web -> db tcp 22",
+			want:    closed + "allow 192.168.1.0/24 -> web tcp 80" + forRoute + "; deny web -> db tcp 22",
 			comment: "once worked: web -> db tcp 22\n",
 		},
 		{
@@ -199,7 +200,7 @@ func TestSuggestionHasNarrowRulesAndExplainsTheRest(t *testing.T) {
 			name:    "a path that was closed after its connection",
 			network: matrix.Network{Policy: "policy=closed; allow web -> db"},
 			lists:   []connections.Network{listOf("h1", tcp(web, db, 5432), tcp(laptop, db, 5432))},
-			want:    closed + "allow lan -> db tcp 5432; allow web -> db tcp 5432",
+			want:    closed + "allow lan -> db tcp 5432; allow web -> db tcp 5432" + forRoute,
 			comment: "# warning: the rules allow connections that once worked, and that the present policy refuses: 192.168.1.7 -> db tcp 5432\n",
 		},
 		{
@@ -218,7 +219,7 @@ func TestSuggestionHasNarrowRulesAndExplainsTheRest(t *testing.T) {
 			name:    "no list of this host",
 			network: matrix.Network{Members: []matrix.Member{member(plain)}},
 			lists:   []connections.Network{{Host: "h1"}, listOf("h2", tcp(web, db, 80))},
-			want:    closed + "allow web -> db tcp 80",
+			want:    closed + "allow web -> db tcp 80" + forRoute,
 			comment: "# warning: the connections on h1 are missing",
 		},
 		{

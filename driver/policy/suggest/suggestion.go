@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/driver/policy/matrix"
+
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/connections"
 )
@@ -63,13 +65,46 @@ func (t Traffic) Suggest() (Suggestion, error) {
 	rules := n.rulesFor(needRules)
 	p.Allow = slices.Concat(base, rules)
 	p.Deny = slices.Concat(p.Deny, t.closeUnusedPorts(rules, wanted))
+	forRoute := t.ruleForDefaultRoute(p)
+	p.Allow = append(p.Allow, forRoute...)
 	if err := checkSize(p); err != nil {
 		return Suggestion{}, err
 	}
 
 	refused := t.refusedBy(p, t.seen)
 	warnings := slices.Concat(n.warnings(needRules, refused), t.leftOpen(rules))
-	return Suggestion{Policy: p, Warnings: warnings, Notes: t.notes(p), LeftOut: n.leftOut(refused)}, nil
+	return Suggestion{Policy: p, Warnings: warnings, Notes: t.notes(forRoute), LeftOut: n.leftOut(refused)}, nil
+}
+
+// ruleForDefaultRoute returns a rule that leads out if p would take the default route from containers that have one now. A
+// recording shows neither the DNS queries that Docker sends for them, nor which of their connections go to a published
+// port at this host's address. The rule opens nothing that the present policy closes.
+func (t Traffic) ruleForDefaultRoute(p policy.Policy) []policy.Rule {
+	if !t.losesDefaultRoute(p) {
+		return nil
+	}
+	var candidates []policy.Rule
+	leaving := t.present.Leaving()
+	if leaving == policy.EgressAny || leaving == policy.EgressLAN {
+		candidates = append(candidates, policy.DNSRule(policy.KindLAN))
+	}
+	if leaving == policy.EgressAny || leaving == policy.EgressInternet {
+		candidates = append(candidates, policy.DNSRule(policy.KindInternet))
+	}
+	for _, rule := range slices.Concat(candidates, t.present.Allow) {
+		with := p
+		with.Allow = append(slices.Clip(p.Allow), rule)
+		if !t.losesDefaultRoute(with) {
+			return []policy.Rule{rule}
+		}
+	}
+	return nil
+}
+
+// losesDefaultRoute reports whether a policy closes the DNS queries of a container, and the present one does not.
+func (t Traffic) losesDefaultRoute(p policy.Policy) bool {
+	loses := func(m matrix.Member) bool { return p.ClosesDNS(m.Groups) && !t.present.ClosesDNS(m.Groups) }
+	return loses(matrix.Member{}) || slices.ContainsFunc(t.network.Members, loses)
 }
 
 func (c seen) isGatewayDNS() bool { return c.To.Kind == connections.Gateway && c.Port == 53 }

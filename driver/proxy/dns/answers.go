@@ -36,11 +36,14 @@ func (z zone) networkName() string {
 	return strings.ToLower(name)
 }
 
-// forwards reports whether queries for other names go to the host's resolvers. They must not take a path that the
-// containers do not have.
-func (z zone) forwards() bool {
-	o := z.rec.Options
-	return (o.Egress == record.EgressDriver || o.Egress == record.EgressEngine) && !o.Policy.LetsNothingLeave()
+// forwards reports whether a container's queries for other names go to the host's resolvers. They must not take a path
+// that the container does not have. The network's policy may have changed since its resolver started.
+func (s *Server) forwards(network string, from netip.Addr) bool {
+	return slices.ContainsFunc(s.all(), func(z zone) bool {
+		o := z.rec.Options
+		hasEgress := o.Egress == record.EgressDriver || o.Egress == record.EgressEngine
+		return z.rec.ID == network && hasEgress && !o.Policy.ClosesDNS(s.c.Groups(network, from))
+	})
 }
 
 // qualified returns the addresses of CONTAINER.NETWORK or CONTAINER.NETWORK.internal.
@@ -138,8 +141,8 @@ func (s *Server) Reverse(n record.Network, a, from netip.Addr) string {
 // forContainers returns the resolver for a network's containers on this host.
 func (s *Server) forContainers(z zone) resolver.Config {
 	return resolver.Config{
-		Link:    z.bridge.Name,
-		Forward: z.forwards(),
+		Link:     z.bridge.Name,
+		Forwards: func(from netip.Addr) bool { return s.forwards(z.rec.ID, from) },
 		Permits: func(a netip.Addr) bool {
 			_, ok := z.ContainerAt(z.rec, a)
 			return ok

@@ -57,6 +57,9 @@ func newServer() *Server {
 	return New(Config{
 		Host:      netip.MustParseAddrPort("127.1.1.1:153"),
 		Directory: func(record.Network) Directory { return all },
+		Groups: func(network string, a netip.Addr) []string {
+			return []string{all.NameOf(record.Network{ID: network}, a)}
+		},
 		Attached: func(network string, a netip.Addr, other string) bool {
 			return all[other][all.NameOf(record.Network{ID: network}, a)] != ""
 		},
@@ -116,9 +119,9 @@ func TestRecreatedNetworkGetsNewResolver(t *testing.T) {
 		id := string(egress)
 		open(t, s, id, "10.1.0.1/24", "a.test=web", egress)
 		all := s.listeners()
-		c, ok := all[listener{id, netip.MustParseAddrPort("10.1.0.1:153"), forwards}]
-		if len(all) != 2 || !ok || c.Forward != forwards || all[listener{at: s.c.Host}].Forward {
-			t.Errorf("egress=%s: %d listeners, forwarding %t", egress, len(all), c.Forward)
+		c, ok := all[listener{id, netip.MustParseAddrPort("10.1.0.1:153")}]
+		if len(all) != 2 || !ok || c.Forwards(netip.MustParseAddr("10.1.0.2")) != forwards || all[listener{at: s.c.Host}].Forwards != nil {
+			t.Errorf("egress=%s: %d listeners, want forwarding %t", egress, len(all), forwards)
 		}
 		s.Close(id)
 		if len(s.listeners()) > 0 {
@@ -144,15 +147,21 @@ func TestNamesOfSecondNetworkNeedNoContainerID(t *testing.T) {
 	}
 }
 
-func TestResolverStopsForwardingWhenPolicyLetsNothingLeave(t *testing.T) {
+func TestResolverForwardsOnlyForContainersWhoseDNSIsOpen(t *testing.T) {
 	s := newServer()
 	z := open(t, s, "front", "10.1.0.1/24", "a.test=web", record.EgressDriver)
-	before := s.listeners()
-	z.rec.Options.Policy.Egress = policy.EgressNone
-	s.replace("front", z)
-	for l, c := range s.listeners() {
-		if _, runsOn := before[l]; c.Forward || runsOn && l.network != "" {
-			t.Errorf("the resolver at %s: forwards %t, is kept %t", l.at, c.Forward, runsOn)
+	running := s.forContainers(z)
+	for text, want := range map[string][2]bool{
+		"egress_policy=none": {false, false}, "deny guest -> any": {true, false}, "deny guest -> internet": {true, true},
+	} {
+		var err error
+		if z.rec.Options.Policy, err = policy.Parse(text); err != nil {
+			t.Fatal(err)
+		}
+		s.replace("front", z)
+		web, guest := netip.MustParseAddr("10.1.0.2"), netip.MustParseAddr("10.1.0.3")
+		if got := [2]bool{running.Forwards(web), running.Forwards(guest)}; got != want {
+			t.Errorf("%s: forwards for web and guest: %v, want %v", text, got, want)
 		}
 	}
 }

@@ -27,7 +27,9 @@ type Config struct {
 	Directory func(record.Network) Directory
 	// Attached reports whether the container with address a on one network is also on another. Both are IDs.
 	Attached func(network string, a netip.Addr, other string) bool
-	Log      logrus.FieldLogger
+	// Groups returns the groups of the container of this host that has an address on a network, given by its ID.
+	Groups func(network string, a netip.Addr) []string
+	Log    logrus.FieldLogger
 }
 
 // Server runs the resolvers of all networks, and the resolver for the host while at least one network exists.
@@ -75,8 +77,6 @@ func (s *Server) all() []zone {
 type listener struct {
 	network string // the network's ID, or "" for the host's resolver
 	at      netip.AddrPort
-	// forwards is part of the identity, so that the resolver is replaced when a new policy changes it.
-	forwards bool
 }
 
 // listeners returns the resolvers that must run.
@@ -88,7 +88,7 @@ func (s *Server) listeners() map[listener]resolver.Config {
 			continue
 		}
 		for _, a := range z.bridge.Addrs {
-			all[listener{z.rec.ID, netip.AddrPortFrom(a.Addr(), resolver.Port), z.forwards()}] = s.forContainers(z)
+			all[listener{z.rec.ID, netip.AddrPortFrom(a.Addr(), resolver.Port)}] = s.forContainers(z)
 		}
 	}
 	return all

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/internal/lazyregexp"
+
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/singleflight"
 
@@ -77,6 +79,14 @@ func (n *network) find(ctx context.Context, name string, from netip.Addr) ([]net
 	}
 	a, err := n.lookup(ctx, name, from)
 	return slices.DeleteFunc(slices.Clone(a.list), func(a netip.Addr) bool { return a.Is6() && !hasRoute(ctx, a) }), err == nil
+}
+
+// serviceLabels matches what precedes a name in a query for its SRV records (RFC 2782, RFC 6335).
+var serviceLabels = lazyregexp.New(`^_[a-z0-9-]{1,15}\._(tcp|udp)\.`)
+
+// hasRecords reports whether a container may have the SRV and TXT records of a name.
+func (n *network) hasRecords(name string, from netip.Addr) bool {
+	return n.allowedFor(from).Knows(serviceLabels().ReplaceAllString(name, ""))
 }
 
 // lookup returns the addresses of an allowed name that containers may reach, some only on certain ports. Concurrent

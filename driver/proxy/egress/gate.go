@@ -89,8 +89,9 @@ func (n *network) serve(ctx context.Context) {
 		at := s.Gateway.Addr()
 		names := resolver.Config{
 			At: netip.AddrPortFrom(at, datapath.NamesPort), Link: n.bridge, Permits: n.isContainerAddr,
-			Find: func(name string, from netip.Addr) ([]netip.Addr, bool) { return n.find(ctx, name, from) },
-			Name: func(a, from netip.Addr) (string, bool) { return n.Containers.Reverse(n.rec, a, from), true },
+			Find:       func(name string, from netip.Addr) ([]netip.Addr, bool) { return n.find(ctx, name, from) },
+			HasRecords: n.hasRecords,
+			Name:       func(a, from netip.Addr) (string, bool) { return n.Containers.Reverse(n.rec, a, from), true },
 		}
 		all.Go(func() { n.keepRunning(ctx, "DNS", func() error { return resolver.Run(ctx, names) }) })
 		all.Go(func() {

@@ -118,7 +118,11 @@ func newProber(index int, a netip.Addr) (_ *prober, err error) {
 	proto, dst := unix.ETH_P_ARP, groupOf(a)
 	if a.Is6() {
 		proto = unix.ETH_P_IPV6
-		if err := filterNeighbors(fd, index, dst); err != nil {
+		first, second := uint32(typeSolicit), uint32(typeAdvert)
+		if a == allRouters {
+			first, second = typeRouterAdvert, typeRouterAdvert
+		}
+		if err := filterNeighbors(fd, index, dst, first, second); err != nil {
 			return nil, err
 		}
 	}
@@ -132,17 +136,20 @@ func newProber(index int, a netip.Addr) (_ *prober, err error) {
 		return nil, fmt.Errorf("read hardware address: %w", err)
 	}
 	q.own = sourceOf(name)
-	if a.Is4() {
+	switch {
+	case a.Is4():
 		q.request = arpProbe(q.own, a)
-	} else {
+	case a == allRouters:
+		q.request = routerSolicitation()
+	default:
 		q.request = solicitation(a)
 	}
 	return q, nil
 }
 
-// filterNeighbors limits the socket to neighbor discovery, and joins the multicast groups to which replies and the
-// probes of other devices are sent.
-func filterNeighbors(fd, index int, solicited datapath.MAC) error {
+// filterNeighbors limits the socket to two types of neighbor discovery, and joins the multicast groups to which replies
+// and the probes of other devices are sent.
+func filterNeighbors(fd, index int, solicited datapath.MAC, firstType, secondType uint32) error {
 	const (
 		load  = unix.BPF_LD | unix.BPF_B | unix.BPF_ABS
 		equal = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
@@ -152,8 +159,8 @@ func filterNeighbors(fd, index int, solicited datapath.MAC) error {
 		{Code: load, K: 6}, // load the IPv6 next header field
 		{Code: equal, K: unix.IPPROTO_ICMPV6, Jf: 4},
 		{Code: load, K: 40}, // load the ICMPv6 type
-		{Code: equal, K: typeSolicit, Jt: 1},
-		{Code: equal, K: typeAdvert, Jf: 1},
+		{Code: equal, K: firstType, Jt: 1},
+		{Code: equal, K: secondType, Jf: 1},
 		{Code: ret, K: neighborLen},
 		{Code: ret, K: 0},
 	}

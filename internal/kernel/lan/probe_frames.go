@@ -46,6 +46,9 @@ func groupOf(a netip.Addr) datapath.MAC {
 	if a.Is4() {
 		return datapath.MAC{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 	}
+	if a == allRouters {
+		return datapath.MAC{0x33, 0x33, 0, 0, 0, 2}
+	}
 	b := a.As16()
 	return datapath.MAC{0x33, 0x33, 0xff, b[13], b[14], b[15]}
 }

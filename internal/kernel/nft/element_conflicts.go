@@ -3,6 +3,7 @@ package nft
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -31,7 +32,7 @@ func (f *Firewall) explainLocked(err error, missing []datapath.Element) error {
 // conflicts reports whether m and h cannot both be in the set: they have the same key with other
 // data, or overlapping intervals.
 func conflicts(d ruleset.Set, m, h datapath.Element) bool {
-	keyHasTo := d.Set == datapath.SetOtherSubnets || d.Set == datapath.SetSharedSubnets || d.Set == datapath.SetHasRoute
+	keyHasTo := slices.Contains([]datapath.Set{datapath.SetOtherSubnets, datapath.SetSharedSubnets, datapath.SetHasRoute, datapath.SetPortRuleClients}, d.Set)
 	if ruleset.LookupOf(h) != d.Lookup() || m.Link != h.Link || keyHasTo && m.To != h.To {
 		return false
 	}

@@ -265,6 +265,32 @@ func (f *Firewall) SetEngineBridges(ctx context.Context, names []string) error {
 	return f.replaceLinks(ctx, ruleset.SetEngineBridges, names)
 }
 
+// DivertedPorts returns the links in SetDivertedPorts. It takes constant time on a host without an egress gateway.
+func (f *Firewall) DivertedPorts() (names []string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.intact && !f.usage.MayHave(datapath.SetDivertedPorts) {
+		return nil
+	}
+	for e := range f.have {
+		if e.Set == datapath.SetDivertedPorts {
+			names = append(names, e.Link)
+		}
+	}
+	return names
+}
+
+// SetForeignPorts sets the ports on other programs' bridges through which containers reach only private addresses.
+func (f *Firewall) SetForeignPorts(ctx context.Context, names []string) error {
+	f.mu.Lock()
+	staysEmpty := len(names) == 0 && f.intact && !f.usage.MayHave(datapath.SetForeignPorts)
+	f.mu.Unlock()
+	if staysEmpty {
+		return nil
+	}
+	return f.replaceLinks(ctx, datapath.SetForeignPorts, names)
+}
+
 func (f *Firewall) replaceLinks(ctx context.Context, set datapath.Set, names []string) error {
 	add := make([]datapath.Element, len(names))
 	for i, n := range names {

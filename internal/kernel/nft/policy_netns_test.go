@@ -1,16 +1,30 @@
 package nft
 
-import "github.com/weftnet/weft/internal/datapath"
+import (
+	"net/netip"
+
+	"github.com/weftnet/weft/internal/datapath"
+)
 
 func policySample() []datapath.Element {
 	els := []datapath.Element{
 		{Set: datapath.SetPoliced, Link: "wfa"},
-		{Set: datapath.SetNoGatewayDNS, Link: "wfa"},
+		{Set: datapath.SetNoGatewayDNS, Net: netip.MustParsePrefix("10.1.0.2/32")},
+		{Set: datapath.SetNoGatewayDNS, Net: netip.MustParsePrefix("fd00:1::2/128")},
 		{Set: datapath.SetFramePort, Link: "p1", Class: 0x1234},
 		{Set: datapath.SetFrameTwins, Link: "p1"},
 		{Set: datapath.SetFrameShutIn, Link: "p1"},
 		{Set: datapath.SetFrameShutOut, Class: 0x12ff, Link: "p1"},
 	}
+	for client, server := range map[string]string{"192.168.0.0/16": "10.1.0.2", "fc00::/7": "fd00:1::2"} {
+		to := netip.MustParseAddr(server)
+		at := netip.PrefixFrom(to, to.BitLen())
+		els = append(els,
+			datapath.Element{Set: datapath.SetPortRuleClients, Net: netip.MustParsePrefix(client), To: to, Proto: datapath.TCP, Port: 80},
+			datapath.Element{Set: datapath.SetPortRuleDefault, Net: at, Proto: datapath.TCP, Port: 80, More: 2, Deny: true},
+			datapath.Element{Set: datapath.SetPortRuleHost, Net: at, Proto: datapath.UDP, Port: 53})
+	}
+	els = append(els, datapath.Element{Set: datapath.SetDivertedPorts, Link: "p1"})
 	rules := func(set datapath.Set, container datapath.Element) {
 		container.Set = set
 		for _, e := range []datapath.Element{

@@ -36,7 +36,8 @@ func (f *Firewall) Renew(ctx context.Context, need []datapath.Element) error {
 // leaveToRenewLocked reports whether a change has to wait for Renew, and then notes it for the new tables. The first read
 // of the kernel already refreshes the links of host access, and writing them would replace the tables too early.
 func (f *Firewall) leaveToRenewLocked(set datapath.Set, add, del []datapath.Element) bool {
-	if set != ruleset.SetEngineBridges || !f.old || f.intact {
+	followsLinks := set == ruleset.SetEngineBridges || set == datapath.SetForeignPorts
+	if !followsLinks || !f.old || f.intact {
 		return false
 	}
 	for _, e := range del {

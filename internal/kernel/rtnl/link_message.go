@@ -68,6 +68,11 @@ type Link struct {
 	CarrierChanges int
 }
 
+// PeerNamespace returns the ID of the network namespace that has the other end of a veth, unless that is this one.
+func (l Link) PeerNamespace() (id int, isElsewhere bool) {
+	return l.peerNetns, l.otherNetns && l.peerNetns >= 0
+}
+
 // Ours reports whether this instance created the link.
 func (l Link) Ours() bool { return l.mine }
 

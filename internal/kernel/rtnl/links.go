@@ -32,6 +32,8 @@ const deleters = 32
 type Links struct {
 	// BeforeHostChildUp, if set, is called before a host sub-interface is set up, and can send its first frame.
 	BeforeHostChildUp func(context.Context, Link) error
+	// AfterVethChange, if set, is called by Watch after any veth has come, changed or gone. It must not block.
+	AfterVethChange func()
 
 	change  *conn
 	dumps   *conn           // a separate socket, so that a long dump delays no change

@@ -51,8 +51,9 @@ func (l *Links) Watch(ctx context.Context, damaged, moved func()) error {
 		if err != nil && !lost {
 			return fmt.Errorf("listen to changes of links: %w", err)
 		}
-		moves := lost
+		moves, changesVeth := lost, lost
 		for _, m := range msgs {
+			changesVeth = changesVeth || l.changesVeth(m)
 			lost, moves = lost || l.damages(ctx, m), moves || l.movesHost(m)
 		}
 		if lost {
@@ -61,7 +62,18 @@ func (l *Links) Watch(ctx context.Context, damaged, moved func()) error {
 		if moves {
 			moved()
 		}
+		if changesVeth && l.AfterVethChange != nil {
+			l.AfterVethChange()
+		}
 	}
+}
+
+func (l *Links) changesVeth(m netlink.Message) bool {
+	if m.Header.Type != unix.RTM_NEWLINK && m.Header.Type != unix.RTM_DELLINK {
+		return false
+	}
+	x, err := l.dumps.parse(m.Data)
+	return err == nil && x.Kind == "veth"
 }
 
 // damages reports whether a change removes something that a network needs. Containers come and go all the time. If the

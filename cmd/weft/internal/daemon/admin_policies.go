@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"net/netip"
 
 	"github.com/weftnet/weft/driver"
 	"github.com/weftnet/weft/driver/policy"
@@ -16,6 +17,8 @@ type PolicyRequest struct {
 	driver.NetworkDescription
 	// Check is the ID of a network. The request fails if that could not get Policy, and changes nothing.
 	Check string `json:",omitempty"`
+	// WithHostAddrs adds this host's addresses to the networks.
+	WithHostAddrs bool `json:",omitempty"`
 }
 
 // policies handles `weft policy`.
@@ -25,8 +28,16 @@ func (p *components) policies(ctx context.Context, req PolicyRequest) (any, erro
 			return nil, err
 		}
 	}
+	var hostAddrs []netip.Addr
+	if req.WithHostAddrs {
+		var err error
+		if hostAddrs, err = p.driver.HostAddresses(ctx); err != nil {
+			return nil, err
+		}
+	}
 	list := p.driver.Policies()
 	for i, n := range list {
+		list[i].HostAddrs = hostAddrs
 		if n.VNI != 0 {
 			list[i].Members = append(n.Members, p.cluster.Members(n.VNI)...)
 			list[i].OtherPolicies = p.cluster.OtherPolicies(n)

@@ -28,7 +28,7 @@ func NewSettings(p Process, fs *pflag.FlagSet) *Settings {
 	fs.StringVar(&s.hostFirewall, "host-firewall", p.Env("HOST_FIREWALL"),
 		"true: on new networks without -o host_firewall=, the host's firewall decides about connections from outside (HOST_FIREWALL; default false)")
 	fs.StringVar(&s.hostBinding, "host-binding", p.Env("HOST_BINDING"),
-		"IPv4 address on which new bridge networks publish ports, unless -p or the network names another (HOST_BINDING; default: all)")
+		"IPv4 address on which new networks publish ports, unless -p or the network names another (HOST_BINDING; default: all)")
 	fs.StringVar(&s.dnsDefaultRoute, "dns-default-route", p.Env("DNS_DEFAULT_ROUTE"),
 		"true: containers with --dns get a default route on networks with egress_allow or an egress gateway (DNS_DEFAULT_ROUTE; default false)")
 	fs.StringVar(&s.store.Endpoints, "store", p.Env("STORE"),

@@ -50,7 +50,7 @@ func checkIngressBypass(f Facts) (list []health.Finding) {
 				continue // The network's policy is absent or unknown.
 			}
 			bypasses := func(e status.Endpoint, c engine.Container) bool {
-				return f.isOnIngress(c) && (current.LetsNothingLeave() || !current.MayAdmitOutside(e.Groups))
+				return f.isOnIngress(c) && (current.ClosesDNS(e.Groups) || !current.MayAdmitOutside(e.Groups))
 			}
 			if names := f.selectContainers(p, n, bypasses); len(names) > 0 {
 				finding := health.PolicyBypassed.Of("network "+terminal.Short(n.ID), "Docker's ingress network has %s", strings.Join(names, ", "))

@@ -16,7 +16,7 @@ var checks = []func(Facts) []health.Finding{
 	checkDamagedPlugins, checkDamagedForwardRules, checkSavedRulesets, checkUnfinishedMoves,
 	checkForwardChains, checkFirewalls, checkUFW, checkHostFirewall, checkRuleEffects, checkUnreachedDrops,
 	checkDropsThatNameParent,
-	checkPoliciesByCommand, checkPoliciesOfOtherHosts, checkPolicyRules,
+	checkPoliciesByCommand, checkPoliciesOfOtherHosts, checkPolicyRules, checkPolicyPaths,
 	checkLoopbackPorts, checkForwarding, checkForwardingGuard, checkDefaultRoute, checkFilteredSubnets, checkARPIgnore, checkKernelFeatures,
 	checkFailedStarts, checkCrashes, checkDetachedContainers, checkProjects, checkLostAddresses, checkGratuitousARP,
 	checkMissingIPv6Leases, checkCutOffContainers, checkSidecars, checkResolvers, checkOutdatedResolvers,

@@ -25,6 +25,7 @@ func (f *Facts) ReadContainerFaults(ctx context.Context) error {
 	f.faults = map[string]explain.Faults{}
 	f.containerDNS = map[string]explain.DNSSettings{}
 	f.autoRemove = map[string]bool{}
+	f.inspected = map[string]engine.Container{}
 	for _, c := range f.Engine.Containers {
 		if !explain.HasProcess(c) || !f.dependsOnWeft(c) {
 			continue
@@ -41,6 +42,7 @@ func (f *Facts) readFaultsOf(ctx context.Context, src explain.Sources, c engine.
 	if err != nil {
 		return err
 	}
+	f.inspected[c.ID] = details
 	f.autoRemove[c.Name] = details.HostConfig.AutoRemove
 	if details.State.Paused || details.State.Pid == 0 {
 		return nil

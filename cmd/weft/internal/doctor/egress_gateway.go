@@ -64,6 +64,9 @@ func (f Facts) isBehindGateway(e status.Endpoint) bool {
 // filters reports whether weft sees and limits all that a container sends through an endpoint. With egress=engine, the
 // container gets a further interface on docker_gwbridge.
 func (f Facts) filters(e engine.Endpoint, own status.Endpoint) bool {
+	if f.dockerNetwork(e.Network).Driver == "bridge" {
+		return true
+	}
 	return own.PrivateOnly && f.statusOf(engine.Network{ID: e.Network}).Egress == record.EgressDriver
 }
 
@@ -108,7 +111,7 @@ func (f Facts) bypassAdvice(c engine.Container, network string) string {
 	carriesTunnel := slices.ContainsFunc(f.Engine.Containers, func(o engine.Container) bool {
 		return o.AttachedTo(network) && f.isEgressGateway(o.Name)
 	})
-	if carriesTunnel || network == "bridge" {
+	if carriesTunnel {
 		return advice
 	}
 	internal := "or create that network with --internal, which takes the way out from all its containers"

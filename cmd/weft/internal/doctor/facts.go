@@ -91,6 +91,8 @@ type Facts struct {
 	faults map[string]explain.Faults
 	// containerDNS says where the running containers send their DNS queries, by container ID.
 	containerDNS map[string]explain.DNSSettings
+	// inspected has the details of the running containers that depend on weft, by ID.
+	inspected map[string]engine.Container
 	// autoRemove says which running containers have --rm, by name.
 	autoRemove map[string]bool
 	// strandedSidecars lists the containers that run in a network namespace that its owner has left.

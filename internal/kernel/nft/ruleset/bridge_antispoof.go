@@ -29,7 +29,10 @@ const (
 	ReasonType     Reason = "type"     // the frame is neither IP nor ARP, is addressed to bridges, or is unreadable
 )
 
-// Reasons lists every Reason.
+// ReasonFlows counts the requests that a policy has passed without recording them, so that it drops their replies.
+const ReasonFlows Reason = datapath.UnrecordedFlows
+
+// Reasons lists those of the anti-spoofing rules.
 var Reasons = []Reason{ReasonMAC, ReasonAddress, ReasonARP, ReasonNeighbor, ReasonRouter, ReasonDHCP, ReasonType}
 
 const (

@@ -15,12 +15,14 @@ import (
 // This file has the policy rules for frames between the ports of a bridge; policyFrames explains them.
 
 const (
-	// maxFlows limits the recorded flows, and maxFlowPorts the bridge ports that start them. A port may start
-	// newFlowRate flows a second, so that it cannot use up the memory of others. Beyond that, its requests pass but the
-	// replies do not.
-	maxFlows, maxFlowPorts    = 1 << 20, 1 << 16
-	newFlowRate, newFlowBurst = 1000, 5000
-	udpFlowTimeout            = 3 * time.Minute // the idle time of a UDP flow, counted from the last datagram in either direction
+	// maxFlows limits the recorded flows of each protocol and IP family, and maxFlowPorts the bridge ports that start them.
+	maxFlows, maxFlowPorts = 1 << 20, 1 << 16
+	// A port may start newFlowBurst flows at once, which covers all its source ports for two servers, and then so many a
+	// second. Until the first ones expire, that is less than half of maxFlows, so it leaves room for others. Beyond that,
+	// its requests pass but the replies may not.
+	newFlowBurst                   = 1 << 17
+	newUDPFlowRate, newTCPFlowRate = 2000, 35
+	udpFlowTimeout                 = 3 * time.Minute // the idle time of a UDP flow, counted from the last datagram in either direction
 	// udpRenewAfter is the time after which a datagram renews its flow, so a flow survives two minutes of silence.
 	// Renewing with each datagram costs 1 of the 3 µs that a policy adds to a round trip: the processors of both
 	// containers write and read the same memory.
@@ -32,7 +34,11 @@ const (
 	highPort = 32768
 )
 
-const setFlowRates datapath.Set = "askers"
+// These sets have the rate of new flows of each bridge port.
+const (
+	setUDPFlowRates datapath.Set = "askers_udp"
+	setTCPFlowRates datapath.Set = "askers_tcp"
+)
 
 // policyFrameSets returns the sets of the table bridge weft.
 func policyFrameSets() []Set {
@@ -42,7 +48,9 @@ func policyFrameSets() []Set {
 		{Set: datapath.SetFrameTwins, Key: []field{fieldLink}},
 		{Set: datapath.SetFrameShutIn, Key: []field{fieldLink}},
 		{Set: datapath.SetFrameShutOut, Key: []field{fieldClass, fieldLink}},
-		{Set: setFlowRates, Key: []field{fieldLink}, Counts: true, size: maxFlowPorts},
+		{Set: setUDPFlowRates, Key: []field{fieldLink}, Counts: true, size: maxFlowPorts},
+		{Set: setTCPFlowRates, Key: []field{fieldLink}, Counts: true, size: maxFlowPorts},
+		{Set: datapath.Set(ReasonFlows.set()), Key: []field{fieldLink}, Counts: true},
 	}
 	defs = append(defs, verdictMapSets(datapath.SetFrameInto, false, fieldLink)...)
 	defs = append(defs, verdictMapSets(datapath.SetFrameOutOf, false, fieldLink)...)
@@ -323,7 +331,9 @@ func connectsDown(from, to source) []expr.Any {
 
 // recordFlows returns the rules that record flows and renew them. Only new flows count towards the limit of their port.
 func recordFlows(t flowTable) []Rule {
-	tooMany := renewIn(string(setFlowRates), []source{iif}, udpFlowTimeout, overRate(newFlowRate, newFlowBurst))
+	fromPort := isNot(meta(expr.MetaKeyIIF, 1), make([]byte, 4))
+	tooManyUDP := renewIn(string(setUDPFlowRates), []source{iif}, udpFlowTimeout, overRate(newUDPFlowRate, newFlowBurst))
+	tooManyTCP := renewIn(string(setTCPFlowRates), []source{iif}, tcpFlowTimeout, overRate(newTCPFlowRate, newFlowBurst))
 	tcp, udp, pass := isByte(l4proto, unix.IPPROTO_TCP), isByte(l4proto, unix.IPPROTO_UDP), goTo("frame_passes")
 	noteUDP := func(v6 bool, key []source) []expr.Any {
 		return append(renewIn(t.udp(v6), key, udpFlowTimeout), renewIn(t.recentUDP(v6), key, udpRenewAfter)...)
@@ -352,9 +362,10 @@ func recordFlows(t flowTable) []Rule {
 		in(t.chain("frame_allowed"), udp, goTo(t.chain("frame_new"))),
 		in(t.chain("frame_allowed"), tcp, isSYN, goTo(t.chain("frame_new"))),
 		in(t.chain("frame_allowed"), pass),
-		// If the bridge port exceeds its rate of new flows, the frame passes without being recorded. The host's own
-		// frames have no port, and nft could not load a saved set with an empty name.
-		in(t.chain("frame_new"), isNot(meta(expr.MetaKeyIIF, 1), make([]byte, 4)), tooMany, pass),
+		// If the bridge port exceeds its rate of new flows, the frame is counted, and passes without being recorded. The
+		// host's own frames have no port, and nft could not load a saved set with an empty name.
+		in(t.chain("frame_new"), fromPort, udp, tooManyUDP, count(ReasonFlows), pass),
+		in(t.chain("frame_new"), fromPort, tcp, tooManyTCP, count(ReasonFlows), pass),
 		// Record the flow.
 		in(t.chain("frame_new"), udp, ip4, noteUDP(false, t.key(false)), pass),
 		in(t.chain("frame_new"), udp, ip6, noteUDP(true, t.key(true)), pass),

@@ -233,7 +233,7 @@ func (d Set) subnet(el nftables.SetElement) (netip.Prefix, error) {
 // more returns the number of ports after first in a port range.
 func (d Set) more(el nftables.SetElement, first uint16) (uint16, error) {
 	end, err := d.Unpack(el.KeyEnd, el.Val)
-	if err != nil || end.Port <= first {
+	if err != nil || end.Port < first || end.Port == first && !d.Set.HasPortRules() {
 		return 0, fmt.Errorf("element of %s is not a range of ports", d.Name())
 	}
 	return end.Port - first, nil

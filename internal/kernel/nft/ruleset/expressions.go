@@ -249,12 +249,19 @@ func hasListener() []expr.Any {
 }
 
 // ctBits matches if a conntrack field of the connection has one of the bits set.
-func ctBits(key expr.CtKey, bits uint32) []expr.Any {
+func ctBits(key expr.CtKey, bits uint32) []expr.Any { return compareCtBits(key, bits, expr.CmpOpNeq) }
+
+// lacksCtBits matches if it has none of them set.
+func lacksCtBits(key expr.CtKey, bits uint32) []expr.Any {
+	return compareCtBits(key, bits, expr.CmpOpEq)
+}
+
+func compareCtBits(key expr.CtKey, bits uint32, toZero expr.CmpOp) []expr.Any {
 	return []expr.Any{
 		&expr.Ct{Key: key, Register: firstRegister},
 		&expr.Bitwise{SourceRegister: firstRegister, DestRegister: firstRegister, Len: 4,
 			Mask: binaryutil.NativeEndian.PutUint32(bits), Xor: make([]byte, 4)},
-		&expr.Cmp{Op: expr.CmpOpNeq, Register: firstRegister, Data: make([]byte, 4)},
+		&expr.Cmp{Op: toZero, Register: firstRegister, Data: make([]byte, 4)},
 	}
 }
 

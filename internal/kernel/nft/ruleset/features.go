@@ -43,6 +43,8 @@ const (
 	featureSharedSubnets
 	featureMasqueradeBridges
 	featureRecording
+	featurePortRules
+	featureForeignPorts
 
 	featureCount = iota
 	// AllFeatures selects every rule.
@@ -86,7 +88,7 @@ var featureTable = [featureCount]struct {
 	{featureEgressAllow, "egress_allow", []datapath.Set{
 		datapath.SetConfined, datapath.SetConfinedAt, datapath.SetConfinedNet, datapath.SetReach, datapath.SetReachHost,
 	}},
-	{featureEgressGateway, "egress_gateway", []datapath.Set{datapath.SetDiverted, datapath.SetDivertedNet}},
+	{featureEgressGateway, "egress_gateway", []datapath.Set{datapath.SetDiverted, datapath.SetDivertedNet, datapath.SetDivertedPorts}},
 	{featurePrivateOnly, "private_only", []datapath.Set{datapath.SetPrivateOnly, datapath.SetPrivateOnlyAt}},
 	{featureHostVPN, "host_vpn", []datapath.Set{SetExempt}},
 	{featurePriority, "priority", []datapath.Set{datapath.SetPriority}},
@@ -96,6 +98,8 @@ var featureTable = [featureCount]struct {
 	{featureSharedSubnets, "shared_subnets", []datapath.Set{datapath.SetSharedSubnets}},
 	{featureMasqueradeBridges, "masquerade_bridges", []datapath.Set{datapath.SetMasqueradeBridges}},
 	{featureRecording, "recording", []datapath.Set{datapath.SetRecorded, datapath.SetFrameRecorded}},
+	{featurePortRules, "port_rules", []datapath.Set{datapath.SetPortRuleClients, datapath.SetPortRuleDefault, datapath.SetPortRuleHost}},
+	{featureForeignPorts, "foreign_ports", []datapath.Set{datapath.SetForeignPorts}},
 }
 
 // featureOfSet is featureTable by set.
@@ -138,6 +142,9 @@ func (u *Usage) Count(set datapath.Set, n int) {
 	}
 }
 
+// MayHave reports whether the set's feature has elements. The set must belong to one.
+func (u *Usage) MayHave(set datapath.Set) bool { return u.Features().Has(featureOfSet[set]) }
+
 // Features returns the features that have elements.
 func (u *Usage) Features() (inUse Features) {
 	for i, row := range featureTable {
@@ -154,6 +161,12 @@ func onlyWith(feature Features, rules []Rule) []Rule {
 		rules[i].needs |= feature
 	}
 	return rules
+}
+
+// onlyWith makes one rule depend on a feature.
+func (r Rule) onlyWith(feature Features) Rule {
+	r.needs |= feature
+	return r
 }
 
 // deriveNeeds makes each rule depend on the features of the sets in which it must find the packet: while such a set is

@@ -107,6 +107,8 @@ func expectedDifference(features Features, c ruletest.Case, hook, effect string)
 		return true // so does a bridge of weft's
 	case strings.Contains(c.Packet, "ctmark=") && !features.Has(featureHostVPN) && hook != "to_host":
 		return strings.HasPrefix(effect, "meta mark set") // without policy routing, no routing rule reads this mark
+	case features.Has(featurePortRules) && !features.Has(featurePolicy):
+		return true // only a policy has port rules
 	case hook == "from_host" && !features.Has(featurePolicy):
 		return effect == "ct mark set 0x10000000, accept" // the chain output has set this mark
 	case hook == "leaving" && !features.Has(featureOverlay):

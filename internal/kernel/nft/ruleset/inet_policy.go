@@ -34,7 +34,7 @@ func verdictMapSets(set datapath.Set, v6 bool, container field) []Set {
 // policySets returns the sets of the table inet weft.
 func policySets() []Set {
 	leadsTo := []field{fieldClass}
-	defs := []Set{{Set: datapath.SetPoliced, Key: []field{fieldLink}}, {Set: datapath.SetNoGatewayDNS, Key: []field{fieldLink}}}
+	defs := []Set{{Set: datapath.SetPoliced, Key: []field{fieldLink}}}
 	for _, v6 := range families {
 		defs = append(defs,
 			Set{Set: datapath.SetMember, v6: v6, Key: []field{fieldHost}, data: leadsTo},
@@ -42,6 +42,7 @@ func policySets() []Set {
 			Set{Set: datapath.SetOutside, v6: v6, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
 			Set{Set: datapath.SetOutside, v6: v6, Spare: true, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
 			Set{Set: datapath.SetOutsideDefault, v6: v6, Key: []field{fieldLink}, data: leadsTo},
+			Set{Set: datapath.SetNoGatewayDNS, v6: v6, Key: []field{fieldHost}},
 			Set{Set: datapath.SetShutIn, v6: v6, Key: []field{fieldHost}},
 			Set{Set: datapath.SetShutOut, v6: v6, Key: []field{fieldClass, fieldHost}})
 		defs = append(defs, verdictMapSets(datapath.SetInto, v6, fieldHost)...)
@@ -76,6 +77,8 @@ func policyChains(t *nftables.Table) []*nftables.Chain {
 		// Chain shared_network applies the policy of the client's network to a port that one of its containers publishes
 		// on another network.
 		"shared_network",
+		// Chain port_rules applies to a container's port the policy of another of its networks, which names that port.
+		"port_rules",
 		// Chain allowed restores the priority, which held a class. It returns, because the policy of the other side may
 		// still drop the packet.
 		"allowed",
@@ -171,6 +174,8 @@ func policies(support Support) []Rule {
 		in("both_policies", is(peerClass, binaryutil.NativeEndian.PutUint32(framePassed)), accept),
 		// The client's policy and the server's must both allow the connection.
 		in("both_policies", jump("out_of_network")),
+		// The policy of another of the server's networks may decide about this port.
+		in("both_policies", jump("port_rules")).onlyWith(featurePortRules),
 		in("both_policies", jump("into_network")),
 		in("to_host", isLoopback(), accept),
 		// The proxy has checked the policy for its real client, and marks its packets. The connection has the mark
@@ -190,12 +195,15 @@ func policies(support Support) []Rule {
 	for _, proto := range []byte{unix.IPPROTO_ICMP, unix.IPPROTO_ICMPV6} {
 		rs = append(rs, in("to_host", request, isByte(l4proto, proto), toLink(), accept), in("from_host", reply, isByte(l4proto, proto), accept))
 	}
-	// A container may use its gateway for DNS, unless the policy lets nothing leave.
+	// A container may use its gateway for DNS, unless the policy closes its queries.
 	for _, proto := range []byte{unix.IPPROTO_UDP, unix.IPPROTO_TCP} {
-		rs = append(rs,
-			in("to_host", request, isByte(l4proto, proto), isPort(53), toLink(), isNotIn(string(datapath.SetNoGatewayDNS), iif), accept),
-			in("from_host", reply, isByte(l4proto, proto), is(sport, port(53)), accept))
+		for _, v6 := range families {
+			hasDNS := slices.Concat(family(v6), isNotIn(suffix(string(datapath.SetNoGatewayDNS), v6), saddr(v6)))
+			rs = append(rs, in("to_host", request, isByte(l4proto, proto), isPort(53), toLink(), hasDNS, accept))
+		}
+		rs = append(rs, in("from_host", reply, isByte(l4proto, proto), is(sport, port(53)), accept))
 	}
+	rs = append(rs, onlyWith(featurePortRules, portRules())...)
 	for _, v6 := range families {
 		// A container may send replies from its addresses on other networks. With a new connection from such an
 		// address, it would pass for a client on the LAN. The set hairpin has the network's own subnets: the host has

@@ -33,7 +33,7 @@ const (
 // Private reports whether only the firewall itself uses a set.
 func Private(set datapath.Set) bool {
 	return slices.Contains([]datapath.Set{SetGuard, SetLifted, SetUplinks, SetEngineBridges, SetEncrypting, SetExempt}, set) ||
-		set == SetMDNSFiltered || set == SetYielding
+		set == SetMDNSFiltered || set == SetYielding || set == datapath.SetForeignPorts
 }
 
 // field is one part of a set's key or data: a field of Element in a certain form.
@@ -94,6 +94,7 @@ func setDefs() []Set {
 		{Set: datapath.SetResolver, Key: []field{fieldLink}},
 		{Set: datapath.SetConfined, Key: []field{fieldLink}},
 		{Set: datapath.SetDiverted, Key: []field{fieldLink}},
+		{Set: datapath.SetDivertedPorts, Key: []field{fieldLink}},
 		{Set: datapath.SetHostFirewall, Key: []field{fieldLink}},
 		{Set: datapath.SetTunnels, Key: []field{fieldPort}},
 		{Set: datapath.SetEncrypted, Key: []field{fieldPort}},
@@ -162,6 +163,7 @@ func setDefs() []Set {
 		defs = append(defs, Set{Set: datapath.SetRemotePorts, slot: slot, Key: []field{fieldProto, fieldPort}, data: []field{fieldTo, fieldToPort}})
 	}
 	defs = append(defs, policySets()...)
+	defs = append(defs, portRuleSets()...)
 	defs = append(defs, betweenBridgesSets()...)
 	defs = append(defs, routedRecordingSets()...)
 	return defs
@@ -207,9 +209,9 @@ func (d Set) perFamily() bool {
 		datapath.SetVPNLinks,
 		datapath.SetConfined, datapath.SetTunnels, datapath.SetEncrypted, SetUplinks, SetEncrypting, SetGuard, SetLifted, SetYielding,
 		datapath.SetPorts, datapath.SetSenders, datapath.SetDiverted, SetEngineBridges, SetMDNSFiltered, datapath.SetPortsOnly,
-		datapath.SetLANParents:
+		datapath.SetLANParents, datapath.SetDivertedPorts, datapath.SetForeignPorts:
 		return false
-	case datapath.SetPoliced, datapath.SetNoGatewayDNS, datapath.SetHostFirewall, datapath.SetFrameTwins, datapath.SetFrameRecorded,
+	case datapath.SetPoliced, datapath.SetHostFirewall, datapath.SetFrameTwins, datapath.SetFrameRecorded,
 		datapath.SetFramePort, datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut:
 		return false
 	default:
@@ -234,7 +236,7 @@ func (d Set) Lookup() Lookup { return Lookup{d.Set, d.v6, d.any, d.Ranged, d.slo
 
 // LookupOf returns the Lookup of the set to which the Element belongs.
 func LookupOf(e datapath.Element) Lookup {
-	l := Lookup{set: e.Set, ranged: e.More > 0, slot: e.Slot}
+	l := Lookup{set: e.Set, ranged: e.More > 0 || e.Set.HasPortRules(), slot: e.Slot}
 	switch {
 	case e.Set == SetGuard, e.Set == SetLifted, e.Set == SetYielding: // these sets hold the elements of both IP families
 	case e.Net.IsValid():

@@ -76,14 +76,14 @@ func New(name string, support Support) (*Tables, error) {
 	if support.Frames {
 		t := &nftables.Table{Name: name, Family: nftables.TableFamilyBridge}
 		rs.Tables = append(rs.Tables, t)
-		rs.Chains = slices.Concat(rs.Chains, frameChains(t), policyFrameChains(t), frameRecordingChains(t))
-		rs.addSets(t, slices.Concat(frameSets(), policyFrameSets(), frameRecordingSets()))
+		rs.Chains = slices.Concat(rs.Chains, frameChains(t), policyFrameChains(t), frameRecordingChains(t), foreignPortChains(t))
+		rs.addSets(t, slices.Concat(frameSets(), policyFrameSets(), frameRecordingSets(), foreignPortSets()))
 		spoofing := antiSpoofing()
 		if !support.Writes {
 			spoofing = withTargetLookups(spoofing)
 		}
 		rs.Rules = slices.Concat(rs.Rules, onlyWith(featureBridge, spoofing), onlyWith(featurePolicy, policyFrames()),
-			onlyWith(featureRecording, frameRecording()))
+			onlyWith(featureRecording, frameRecording()), onlyWith(featureForeignPorts, foreignPorts()))
 	}
 	rs.deriveNeeds()
 	if err := rs.fingerprint(); err != nil {

@@ -84,7 +84,7 @@ func (r *Restorer) adopt(ctx context.Context, d Driver, n Network, c Container, 
 	if err := r.requestAddresses(ctx, d, c, pools); err != nil {
 		return err // fail before Adopt, because a retry skips endpoints that have a record
 	}
-	err := d.Adopt(ctx, req, c.Sandbox)
+	err := d.Adopt(ctx, req, c.Sandbox, c.Gateway4+c.Gateway6 != "")
 	switch {
 	case err == nil:
 		r.forgetGranted(c)

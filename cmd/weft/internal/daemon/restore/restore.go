@@ -107,7 +107,7 @@ type Driver interface {
 	// the source address check off for their whole network.
 	Unchecked(ctx context.Context, endpoints []string) (bool, error)
 	Uncheck(ctx context.Context, network string) error
-	Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sandbox string) error
+	Adopt(ctx context.Context, req plugin.CreateEndpointRequest, sandbox string, hasGateway bool) error
 	AdoptGateway(ctx context.Context, network, endpoint string, gateway netip.Addr) error
 	// Publish opens the ports in the options that are still closed, and returns a line for each renumbered port. exit
 	// is set if this endpoint has the container's default route.

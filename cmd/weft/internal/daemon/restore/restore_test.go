@@ -79,7 +79,7 @@ func (f *fake) EndRestore()                                  { f.restoring = fal
 func (f *fake) Expect(netip.Prefix)                          {}
 func (f *fake) MarkProbed(_ string, addrs []netip.Addr)      { f.say("vouch %v", addrs) }
 func (f *fake) Reconcile(context.Context) ([]string, error)  { return nil, nil }
-func (f *fake) Adopt(_ context.Context, req plugin.CreateEndpointRequest, sandbox string) error {
+func (f *fake) Adopt(_ context.Context, req plugin.CreateEndpointRequest, sandbox string, _ bool) error {
 	f.say("adopt %s %+v %v in %s", req.EndpointID, *req.Interface, req.Options["group"], sandbox)
 	if !f.restoring {
 		return errors.New("repair may have removed the container's route")

@@ -26,5 +26,5 @@ func PortSettings(c engine.Config, forSwarm bool) (list []Setting, unusable stri
 	if addr, err := netip.ParseAddr(binding); err != nil || !addr.Is4() {
 		return list, binding
 	}
-	return append(list, Setting{"HOST_BINDING", binding, "bridge networks publish ports on the address in Docker's default-network-opts"}), ""
+	return append(list, Setting{"HOST_BINDING", binding, "networks publish ports on the address in Docker's default-network-opts"}), ""
 }

@@ -20,7 +20,9 @@ func networkLettingNothingLeave(policies []matrix.Network, endpoints []engine.En
 			if n.ID != e.Network {
 				continue
 			}
-			if rules, err := policy.Parse(n.Policy); err == nil && rules.LetsNothingLeave() {
+			rules, err := policy.Parse(n.Policy)
+			isClosed := func(m matrix.Member) bool { return m.Endpoint == e.ID && rules.ClosesDNS(m.Groups) }
+			if err == nil && (rules.LetsNothingLeave() || slices.ContainsFunc(n.Members, isClosed)) {
 				return e.NetworkName
 			}
 		}

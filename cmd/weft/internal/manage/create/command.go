@@ -123,7 +123,6 @@ func (c Command) createLAN(ctx context.Context, r Request) error {
 	if err != nil {
 		return err
 	}
-	c.warnOfHostBinding(n)
 	c.warnOfHypervisor(n)
 	// The plugin requires an answer from a DHCP server only if it gets no subnet, but `docker run --ip` needs one.
 	list := []steps.Step{c.createStep(n)}

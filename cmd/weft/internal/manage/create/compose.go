@@ -41,7 +41,6 @@ func (c Command) composeBlock(r Request, dropsOptions bool) (block string, err e
 		if n, l, err = c.planLAN(r); err != nil {
 			return "", err
 		}
-		c.warnOfHostBinding(n)
 		c.warnOfHypervisor(n)
 	} else {
 		n = c.withEngineDefaults(n)

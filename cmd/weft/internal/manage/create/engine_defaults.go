@@ -35,10 +35,3 @@ func (c Command) withEngineDefaults(n network) network {
 	}
 	return n
 }
-
-// warnOfHostBinding says that a LAN network does not follow Docker's default address for published ports.
-func (c Command) warnOfHostBinding(n network) {
-	if addr := enginedefaults.HostBinding(c.EngineConfig); addr != "" {
-		c.Warn(fmt.Sprintf("%s publishes ports on all addresses of the host, unlike Docker's bridges; name %s in each -p", n.name, addr))
-	}
-}

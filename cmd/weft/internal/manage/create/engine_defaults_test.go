@@ -35,7 +35,7 @@ func TestBridgeTakesDefaultsOfEngine(t *testing.T) {
 		"engine's NAT":     {bridge: options{masquerade: "false"}, flags: with("egress=engine"), args: "-o egress=engine blue", warning: "more open"},
 		"tenant":           {bridge: loopback, flags: Flags{IPAMOptions: []string{"tenant=a"}}, args: "--ipam-opt", warning: "more open"},
 		"unknown option":   {bridge: options{"com.docker.network.new": "1"}, args: "blue", warning: "differs"},
-		"LAN":              {bridge: loopback, flags: Flags{LAN: true}, args: "-o com.docker.network.advertise_addr_nmsgs=0 -o follow_router=true -o host_access", warning: "all addresses"},
+		"LAN":              {bridge: loopback, flags: Flags{LAN: true}, args: "-o com.docker.network.advertise_addr_nmsgs=0 -o follow_router=true -o host_access"},
 		"existing bridge":  {bridge: ofLink, flags: with("bridge=br0"), args: "-o bridge=br0 blue"},
 		"closed":           {bridge: options{icc: "false"}, flags: with("policy=closed"), args: "-o policy=closed blue"},
 		"egress gateway":   {bridge: options{masquerade: "false"}, flags: with("egress=group:vpn"), args: "-o egress=group:vpn blue"},

@@ -9,6 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/policypaths"
+
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
@@ -40,6 +43,8 @@ type Facts struct {
 	Status hoststatus.Host
 	// Policies has the policies in effect, which `weft policy set` may have changed. It is empty like Status.
 	Policies []matrix.Network
+	// Paths has the running containers with their networks and policies.
+	Paths policypaths.Host
 	// Links lists the host's interfaces.
 	Links []hostinfo.Link
 	// Rules returns the host's rules as its tools list them. It reads them at the first call.
@@ -62,6 +67,11 @@ func Read(ctx context.Context, client engine.Client, plugin *engine.Managed) (Fa
 	f.Settings = current
 	engineErr := f.readEngine(ctx, client, plugin.Name)
 	pluginErr := f.readPlugin(ctx, plugin)
+	config, _ := client.ReadConfig(ctx) // Without it, Docker counts as having no setting dns.
+	f.Paths = policypaths.New(policypaths.Sources{
+		Policies: f.Policies, Networks: f.Status.Networks, Endpoints: f.Status.Endpoints, Engine: f.Engine,
+		Inspect: policypaths.Inspector(ctx, f.Engine), EngineDNS: config.DNS, HostDNS: enginedefaults.HostDNS("/etc/resolv.conf"),
+	})
 	membersErr := f.readGatewayMembers(ctx)
 	topology, linksErr := hostinfo.ReadTopology(ctx, "/sys")
 	f.Links = topology.Links

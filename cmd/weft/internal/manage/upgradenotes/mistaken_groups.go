@@ -6,7 +6,7 @@ import (
 	"github.com/weftnet/weft/driver/policy"
 )
 
-// findMistakenGroups names the networks whose rules have a group such as wan, or deny the name of a site.
+// findMistakenGroups names the networks whose rules have a group such as wan, or the name of a site.
 func findMistakenGroups(f Facts) (notes []string) {
 	for _, n := range f.Networks {
 		var typed policy.Policy

@@ -19,6 +19,12 @@ const (
 	PolicyTemporary       Code = "policy-temporary"
 	EgressGatewayBypassed Code = "way-out-bypassed"
 	DNSStillOpen          Code = "dns-still-open"
+	DNSPastPolicy         Code = "dns-past-policy"
+	ClientsMasqueraded    Code = "clients-masqueraded"
+	DefaultRouteClosed    Code = "default-route-closed"
+	DenyMissesContainer   Code = "deny-misses-container"
+	FlowLimitReached      Code = "flow-limit-reached"
+	PortPastPolicy        Code = "port-past-policy"
 	DefaultRouteMissing   Code = "default-route-missing"
 	DNSWithheld           Code = "dns-withheld"
 	DNSRouteUnneeded      Code = "dns-route-unneeded"
@@ -118,14 +124,44 @@ func containerKinds() map[Code]Kind {
 			Do:      "disconnect it from the other network, or make that a bridge network of weft's, and give the container --dns",
 		},
 		DNSStillOpen: {
-			Severity: Warning, Title: "a container started before its policy let nothing leave",
+			Severity: Warning, Title: "a container started before its policy closed its DNS queries",
 			Follows: "Docker still forwards its DNS queries, which can carry data out",
 			Do:      "docker restart CONTAINER",
 		},
 		DefaultRouteMissing: {
-			Severity: Warning, Title: "a container started while its policy let nothing leave",
-			Follows: "it has no default route on that network, and reaches nothing outside through it",
+			Severity: Warning, Title: "a container started without the default route that it needs now",
+			Follows: "it reaches nothing outside through that network, and answers no outside client there",
 			Do:      "docker restart CONTAINER",
+		},
+		DNSPastPolicy: {
+			Severity: Error, Title: "a container's DNS queries leave although its policy closes them",
+			Follows: "it has a default route to answer outside clients, so Docker resolves its names from the host, which can carry data out",
+			Do:      "create it again with --dns 127.0.0.1",
+		},
+		ClientsMasqueraded: {
+			Severity: Error, Title: "a container that started under 1.4.0 sees all clients at the gateway's address",
+			Follows: "its own allow lists take clients from the internet for private ones; after the restart, its DNS queries leave unless it has --dns",
+			Do:      "docker restart CONTAINER",
+		},
+		DefaultRouteClosed: {
+			Severity: Warning, Title: "a container's default route is on a network whose policy lets it reach nothing outside",
+			Follows: "it does not reach the outside through its other network either",
+			Do:      "create that network with --internal",
+		},
+		DenyMissesContainer: {
+			Severity: Error, Title: "a deny rule has a container's name as a group that the container is not in",
+			Follows: "the rule does not restrict that container",
+			Do:      "create it again with the endpoint option group=NAME, or with group=none if the rule means other containers",
+		},
+		FlowLimitReached: {
+			Severity: Warning, Title: "a container starts more flows than a policy records for it",
+			Follows: "some of its allowed requests get no reply; the count ends a day after the last one",
+			Do:      "let it reuse its sockets, or spread its requests over several containers; docs/policy.md has the limits",
+		},
+		PortPastPolicy: {
+			Severity: Error, Title: "a port that a policy restricts is published on a network where weft cannot apply it",
+			Follows: "clients that the policy refuses reach the port",
+			Do:      "make the other network one of weft's with egress=driver, or disconnect the container from it",
 		},
 		DNSWithheld: {
 			Severity: Warning, Title: "this Docker forwards no DNS queries of containers without a default route",

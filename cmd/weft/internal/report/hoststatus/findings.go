@@ -92,6 +92,7 @@ func (d Host) Findings() []health.Finding {
 	list = append(list, d.closedPorts()...)
 	list = append(list, d.missingGroups()...)
 	list = append(list, d.outdatedRoutes()...)
+	list = append(list, d.reachedFlowLimits()...)
 	list = append(list, d.blockedPorts()...)
 	list = append(list, d.addressConflicts()...)
 	list = append(list, d.outdatedGateways()...)

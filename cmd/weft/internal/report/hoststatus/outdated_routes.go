@@ -13,6 +13,9 @@ func (d Host) outdatedRoutes() (findings []health.Finding) {
 	codes := map[string]health.Code{status.DNSCloses: health.DNSStillOpen, status.DNSOpens: health.DefaultRouteMissing}
 	for _, e := range d.Endpoints {
 		code, outdated := codes[e.DNSAfterRestart]
+		if e.OutsideClients == status.ClientsMasqueraded {
+			code, outdated = health.ClientsMasqueraded, true
+		}
 		if !outdated {
 			continue
 		}

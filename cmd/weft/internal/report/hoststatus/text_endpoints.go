@@ -39,7 +39,7 @@ func (d Host) endpoints(wide bool) [][]string {
 			table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Remedy())})
 		}
 	}
-	for _, f := range slices.Concat(d.waitingPorts(), d.closedPorts(), d.blockedPorts(), d.missingGroups(), d.outdatedRoutes()) {
+	for _, f := range slices.Concat(d.waitingPorts(), d.closedPorts(), d.blockedPorts(), d.missingGroups(), d.outdatedRoutes(), d.reachedFlowLimits()) {
 		table = append(table, []string{warning(f.Subject, f.Title+": "+f.Detail, f.Remedy())})
 	}
 	return table
