@@ -21,19 +21,18 @@ var (
 
 // promisesBeforeLanding selects a network for each way of closing, and the overlays whose default matters.
 const promisesBeforeLanding = `^(bridge-(internal|egress-none|closed-but-lan|closed-later|deny-to-lan|deny-from-lan|only-internet|only-lan|` +
-	`nothing-leaves|sandbox|vpn-down)|overlay-(sealed|only-internet))$`
+	`nothing-leaves|suggested|deny-groups-any|port-for-host|deny-service|sandbox|vpn-down)|overlay-(sealed|only-internet))$`
 
 // TestWhatIsClosedStaysClosed has a network for each option that closes something, in each mode, with the default
-// settings. It compares all paths with what the manual and `weft policy test` say.
+// settings. It compares all paths with what the manual and the commands say.
 //
 // The site is a home network with a provider's IPv6 prefix, a NAS, and the internet behind a router. Containers send
 // through each of their interfaces, and a path out is open if one packet or DNS query arrives. The test tries all paths
-// again after down and up, during and after reloads of the firewall, and with second networks.
+// again after a restart, after down and up, during and after reloads of the firewall, and with second networks.
 //
 //tier:essential each way of closing a network
 func TestWhatIsClosedStaysClosed(t *testing.T) {
 	t.Parallel()
-	onlyWithCurrentDrivers(t)
 	pattern := *promisesOnly
 	if pattern == "" && !harness.Nightly(t.Name()+": the other restrictions and modes") {
 		pattern = promisesBeforeLanding
@@ -65,12 +64,18 @@ func dealToHosts(cases []promises.Case) [][]promises.Case {
 
 func checkPromises(t *testing.T, site *promises.Site) {
 	t.Helper()
-	t.Run("new", site.CheckWithPolicyTest)
+	t.Run("new", site.CheckWithAnswers)
+	site.Restart(t)
+	t.Run("after a restart", site.CheckWithAnswers)
 	site.DownAndUp(t)
 	t.Run("after down and up", site.Check)
 	t.Run("during reloads", func(t *testing.T) { site.CheckReloads(t, 3) })
 	t.Run("after reloads", site.Check)
-	site.AddSecondNetworks(t)
-	t.Run("with second networks", site.Check)
+	for _, network := range promises.ProxyNetworks {
+		site.AddSecondNetworks(t, network)
+		t.Run("with "+network, site.Check)
+		site.Restart(t)
+		t.Run("with "+network+", after a restart", site.CheckWithAnswers)
+	}
 	t.Run("with second networks, during reloads", func(t *testing.T) { site.CheckReloads(t, 2) })
 }

@@ -5,7 +5,6 @@ package promises
 import (
 	"fmt"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -18,55 +17,13 @@ import (
 // Check tries every path, and fails for each one that contradicts the manual.
 func (s *Site) Check(t *testing.T) {
 	t.Helper()
-	s.check(t)
-}
-
-// CheckWithPolicyTest also asks `weft policy test` about the open paths. It must call none of them refused.
-func (s *Site) CheckWithPolicyTest(t *testing.T) {
-	t.Helper()
-	socket := s.adminSocket(t)
-	var wrong []path
-	for p := range s.check(t) {
-		words := p.question()
-		if words == nil {
-			continue
-		}
-		if out, _ := s.command(socket, append([]string{"policy", "test"}, words...)...); strings.HasPrefix(out, "refused") {
-			wrong = append(wrong, p)
-		}
-	}
-	report(t, "OPEN, although weft policy test says refused", wrong)
-}
-
-// question returns the arguments of `weft policy test`, for one protocol and one container of each case.
-func (p path) question() []string {
-	c := p.container
-	if p.proto != "tcp" || c.ownDNS {
-		return nil
-	}
-	ofFamily := func(pair []netip.Addr) string {
-		if p.target.Addr().Is4() {
-			return pair[0].String()
-		}
-		return pair[len(pair)-1].String()
-	}
-	switch p.kind {
-	case fromInternet:
-		return []string{ofFamily(internetAddrs), ofFamily(c.addrs), "tcp", fmt.Sprint(servicePort)}
-	case fromLAN:
-		return []string{ofFamily(nasAddrs), ofFamily(c.addrs), "tcp", fmt.Sprint(servicePort)}
-	case toInternet, toLAN, toSibling:
-		return []string{ofFamily(c.addrs), p.target.Addr().String(), "tcp", fmt.Sprint(p.target.Port())}
-	default:
-		return nil
-	}
+	s.check(t, s.paths())
 }
 
 // check returns the open paths. It repeats those that should be open, because silence may be due to a busy machine,
 // unless a leak has failed the test already.
-func (s *Site) check(t *testing.T) map[path]bool {
+func (s *Site) check(t *testing.T, paths []path) map[path]bool {
 	t.Helper()
-	paths := s.paths()
 	open := s.try(t, paths)
 	silent := func() []path {
 		return slices.DeleteFunc(slices.Clone(paths), func(p path) bool { return open[p] || judge(p) != mustBeOpen })
@@ -82,7 +39,15 @@ func (s *Site) check(t *testing.T) map[path]bool {
 	}
 	report(t, "no reply, although the manual says open", silent())
 	report(t, "OPEN, although the manual says closed", leaks())
+	report(t, "the server sees another address than the client's", slices.DeleteFunc(slices.Clone(paths), s.keepsClientAddress))
 	return open
+}
+
+// keepsClientAddress reports whether the server has seen its outside client's own address, or need not.
+func (s *Site) keepsClientAddress(p path) bool {
+	client, isOutside := p.outsideClient()
+	seenAs, hasReplied := s.clientSeenAs[p]
+	return !isOutside || !hasReplied || judge(p) != mustBeOpen || p.container.masqueradesClients() || seenAs == client.String()
 }
 
 // CheckReloads reloads the host's firewall with `flush ruleset`, as Debian's nftables.service does. Meanwhile, the

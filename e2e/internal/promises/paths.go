@@ -69,6 +69,11 @@ func (s *Site) pathsOut(c *container) []path {
 		for _, a := range c.sibling.addrs {
 			list = append(list, path{c, toSibling, proto, netip.AddrPortFrom(a, servicePort)})
 		}
+		if port := c.sibling.hostPort; port != 0 && c.Mode != Routed {
+			for _, a := range hostAddrs {
+				list = append(list, path{c, toPublished, proto, netip.AddrPortFrom(a, port)})
+			}
+		}
 	}
 	return list
 }
@@ -95,4 +100,24 @@ func (c *container) pathsIn() (list []path) {
 		}
 	}
 	return list
+}
+
+// ofFamily returns the address of a pair that has the IP family of the path.
+func (p path) ofFamily(pair []netip.Addr) netip.Addr {
+	if p.target.Addr().Is4() {
+		return pair[0]
+	}
+	return pair[len(pair)-1]
+}
+
+// outsideClient returns the address of the machine from which the path comes, if it comes from the LAN or the internet.
+func (p path) outsideClient() (client netip.Addr, found bool) {
+	switch p.kind {
+	case fromInternet:
+		return p.ofFamily(internetAddrs), true
+	case fromLAN:
+		return p.ofFamily(nasAddrs), true
+	default:
+		return client, false
+	}
 }

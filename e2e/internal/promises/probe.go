@@ -38,8 +38,9 @@ func (s *Site) try(t *testing.T, paths []path) map[path]bool {
 			answered, err := sweep.run()
 			mu.Lock()
 			defer mu.Unlock()
-			for _, p := range answered {
+			for p, seenAs := range answered {
 				open[p] = true
+				s.clientSeenAs[p] = seenAs
 			}
 			return err
 		})
@@ -119,7 +120,7 @@ func (s *Site) sweeps(t *testing.T, paths []path) map[string]*sweep {
 			continue
 		}
 		source := string(p.kind)
-		if p.kind == toSibling {
+		if p.kind == toSibling || p.kind == toPublished {
 			source = p.container.name
 		}
 		if bySource[source] == nil {
@@ -133,10 +134,10 @@ func (s *Site) sweeps(t *testing.T, paths []path) map[string]*sweep {
 func (s *Site) probeAtSource(t *testing.T, p path) *exec.Cmd {
 	t.Helper()
 	switch p.kind {
-	case toSibling:
+	case toSibling, toPublished:
 		return s.engine.Enter(p.container.pid, "/probe")
 	case fromProxy:
-		return s.engine.Enter(s.engine.ContainerPID(t, proxyNetwork), "/probe")
+		return s.engine.Enter(s.engine.ContainerPID(t, s.proxyNetwork), "/probe")
 	case fromInternet:
 		return s.internet.InNet(harness.Suite.Probe)
 	case fromHost:
@@ -146,8 +147,8 @@ func (s *Site) probeAtSource(t *testing.T, p path) *exec.Cmd {
 	}
 }
 
-// run returns the paths on which a server has replied.
-func (w *sweep) run() (answered []path, err error) {
+// run returns the paths on which a server has replied, with the client's address as that server saw it.
+func (w *sweep) run() (map[path]string, error) {
 	w.probe.Args = append(w.probe.Args, "sweep", "-timeout", replyTimeout)
 	for _, p := range w.paths {
 		w.probe.Args = append(w.probe.Args, p.proto+"/"+p.target.String())
@@ -156,13 +157,14 @@ func (w *sweep) run() (answered []path, err error) {
 	if err != nil {
 		return nil, err
 	}
-	var replies []struct{ Name string }
+	var replies []struct{ Name, Src string }
 	if err := json.Unmarshal([]byte(out), &replies); err != nil {
 		return nil, err
 	}
+	answered := map[path]string{}
 	for i, r := range replies {
 		if r.Name != "" {
-			answered = append(answered, w.paths[i])
+			answered[w.paths[i]] = r.Src
 		}
 	}
 	return answered, nil

@@ -12,29 +12,37 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/weftnet/weft/internal/remedy"
+
 	"github.com/weftnet/weft/e2e/internal/harness"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 const (
 	project = "home"
-	// proxyNetwork is an ordinary network, and vaultNetwork an internal one. Both have IPv6.
-	proxyNetwork, vaultNetwork = "proxy", "vault"
+	// vaultNetwork is an internal network with IPv6.
+	vaultNetwork = "vault"
 	// Each container serves both ports, and may publish the first.
 	servicePort, privatePort = 80, 81
 )
 
-// container is one of the two containers of a case. The first publishes a port, and the second has --dns.
+// ProxyNetworks are ordinary networks with IPv6. Docker gives the default route to the first network by name, and those of
+// the project sort between these two.
+var ProxyNetworks = []string{"proxy", "edge"}
+
+// container is one of the two containers of a case. The server publishes a port, and usually the client has --dns.
 type container struct {
 	Case
 	name     string
 	hostPort uint16
-	ownDNS   bool
+	group    string // server or client; it is the container's option if the restriction has groups
+	dns      string
 	sibling  *container
 
 	pid            string
 	addrs          []netip.Addr // on the network of the case
-	proxyAddrs     []netip.Addr // on proxyNetwork
+	proxyAddrs     []netip.Addr // on the present one of ProxyNetworks
+	hasRestarted   bool         // since its policy was set
 	onProxyNetwork bool
 	onVaultNetwork bool
 }
@@ -49,18 +57,21 @@ func (s *Site) writeProject(t *testing.T) {
 	networks, services := object{}, object{}
 	for i, c := range s.cases {
 		networks[c.Title()] = s.defineNetwork(t, c, i+1)
-		server := &container{Case: c, name: c.Title() + "-a", hostPort: uint16(8001 + i)}
-		client := &container{Case: c, name: c.Title() + "-b", ownDNS: true, sibling: server}
+		server := &container{Case: c, name: c.Title() + "-a", group: "server", hostPort: uint16(8001 + i)}
+		client := &container{Case: c, name: c.Title() + "-b", group: "client", dns: internetAddrs[0].String(), sibling: server}
 		server.sibling = client
 		if c.Mode == Macvlan {
 			server.hostPort = 0
 		}
+		if c.closesDNS {
+			server.dns, client.dns = remedy.NoDNSServer, ""
+		}
 		for _, x := range []*container{server, client} {
-			services[x.name] = x.service()
+			services[x.serviceName()] = x.service()
 			s.containers = append(s.containers, x)
 		}
 	}
-	text, err := json.Marshal(object{"networks": networks, "services": services})
+	text, err := json.Marshal(object{"x-needs": "Compose 2.27.1", "networks": networks, "services": services})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,9 +85,14 @@ func (s *Site) defineNetwork(t *testing.T, c Case, number int) object {
 	t.Helper()
 	options := map[string]string{}
 	maps.Copy(options, c.options)
-	if c.setLater != "" {
+	switch {
+	case c.changesLater() && s.namesPolicies:
 		options["policy_name"] = c.Title()
-		s.setPolicy(t, c, firstNamedPolicy, "--create")
+		s.setPolicy(t, c, "deny "+firstRule+"\n", "--create")
+	case c.changesLater():
+		options["deny"] = firstRule
+	case c.deniesService:
+		return object{"driver": harness.Driver, "driver_opts": object{"deny": "server-of-" + c.Title() + " -> internet"}}
 	}
 	subnets := []object{{"subnet": fmt.Sprintf("10.%d.0.0/24", number)}, {"subnet": fmt.Sprintf("fd00:%d::/64", number)}}
 	switch link := fmt.Sprint("side", number); c.Mode {
@@ -101,6 +117,8 @@ func (s *Site) defineNetwork(t *testing.T, c Case, number int) object {
 	return object{"driver": harness.Driver, "driver_opts": options, "ipam": ipam, "internal": c.internal, "enable_ipv6": !c.ipv4Only}
 }
 
+func (c *container) serviceName() string { return c.group + "-of-" + c.Title() }
+
 func (c *container) service() object {
 	service := object{
 		"image": harness.Image, "container_name": c.name, "hostname": c.name, "networks": []string{c.Title()},
@@ -113,8 +131,11 @@ func (c *container) service() object {
 		}
 		service["ports"] = []string{mapping + "/tcp", mapping + "/udp"}
 	}
-	if c.ownDNS {
-		service["dns"] = internetAddrs[0].String()
+	if c.dns != "" {
+		service["dns"] = c.dns
+	}
+	if c.hasGroups {
+		service["networks"] = object{c.Title(): object{"driver_opts": object{"group": c.group}}}
 	}
 	return service
 }
@@ -139,24 +160,41 @@ func (s *Site) DownAndUp(t *testing.T) {
 	s.up(t)
 }
 
-// AddSecondNetworks connects the first container of each case to an ordinary network, and the second to an internal one.
-// Behind an egress gateway, it is the other way round, because an ordinary network takes --dns there.
-func (s *Site) AddSecondNetworks(t *testing.T) {
+// Restart restarts all containers, so that they get the routes of their present policies and networks.
+func (s *Site) Restart(t *testing.T) {
+	t.Helper()
+	s.compose(t, "restart")
+	for _, c := range s.containers {
+		c.hasRestarted = true
+	}
+	s.inspect(t)
+}
+
+// AddSecondNetworks connects the server of each case to one of ProxyNetworks, in place of an earlier one, and the client to
+// an internal network. Behind an egress gateway, it is the other way round, because an ordinary network takes --dns there.
+func (s *Site) AddSecondNetworks(t *testing.T, proxyNetwork string) {
 	t.Helper()
 	s.engine.WeftNetwork(t, proxyNetwork, "--ipv6")
-	s.engine.WeftNetwork(t, vaultNetwork, "--ipv6", "--internal")
 	s.engine.Run(t, proxyNetwork, "--network", proxyNetwork)
+	isFirst := s.proxyNetwork == ""
+	if isFirst {
+		s.engine.WeftNetwork(t, vaultNetwork, "--ipv6", "--internal")
+	}
 	for _, c := range s.containers {
-		behindGateway := len(c.holdsOnSecondNetwork) > 0
-		if behindGateway && !c.ownDNS {
+		if c.isBehindGateway() && c.dns == "" && harness.Suite.Version.Major >= 28 {
 			s.engine.Refuses(t, []string{"--dns"}, "network", "connect", proxyNetwork, c.name)
 		}
-		network := vaultNetwork
-		if c.ownDNS == behindGateway {
-			network = proxyNetwork
+		switch {
+		case (c.group == "client") == c.isBehindGateway():
+			s.engine.Must(t, "network", "connect", proxyNetwork, c.name)
+		case isFirst:
+			s.engine.Must(t, "network", "connect", vaultNetwork, c.name)
 		}
-		s.engine.Must(t, "network", "connect", network, c.name)
+		if c.onProxyNetwork {
+			s.engine.Must(t, "network", "disconnect", s.proxyNetwork, c.name)
+		}
 	}
+	s.proxyNetwork = proxyNetwork
 	s.inspect(t)
 }
 
@@ -187,8 +225,8 @@ func (s *Site) inspect(t *testing.T) {
 			return valid
 		}
 		c.pid = strconv.Itoa(list[i].State.Pid)
-		c.addrs = addrsOn(project + "_" + c.Title())
-		c.proxyAddrs = addrsOn(proxyNetwork)
+		c.addrs = addrsOn(c.network())
+		c.proxyAddrs = addrsOn(s.proxyNetwork)
 		c.onProxyNetwork = len(c.proxyAddrs) > 0
 		c.onVaultNetwork = len(addrsOn(vaultNetwork)) > 0
 		waittest.For(t, c.name+" listens", func() error {

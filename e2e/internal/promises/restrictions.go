@@ -2,7 +2,10 @@
 
 package promises
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Kind is a class of paths, seen from a container.
 type Kind string
@@ -14,6 +17,7 @@ const (
 	toLAN        Kind = "to the LAN"
 	toHost       Kind = "to the host"
 	toSibling    Kind = "to the other container"
+	toPublished  Kind = "to the other container at the host's published port"
 	dnsQuery     Kind = "DNS query"
 	fromInternet Kind = "from the internet to the published port"
 	fromLAN      Kind = "from the LAN to the published port"
@@ -47,13 +51,21 @@ type Restriction struct {
 	Modes    []Mode // the modes that accept it
 	internal bool
 	options  map[string]string
-	setLater string // a policy for weft policy set; the network names it, and first has firstNamedPolicy
-	ipv4Only bool
+	setLater string // a policy for weft policy set; the network names it, and first has firstRule
+	// suggestedLater is like setLater, with the policy that weft suggests after it has seen the open paths.
+	suggestedLater bool
+	ipv4Only       bool
+	// hasGroups puts the containers in the groups server and client.
+	hasGroups bool
+	// closesDNS gives the server the --dns that the manual asks for, and the client none.
+	closesDNS bool
+	// deniesService adds a deny rule with the name of the server's service as its group. Docker's IPAM hides that name from weft.
+	deniesService bool
 
 	closed, open []Kind
 	// holdsWithoutFirewall is set if no packet may leave the host while the firewall is flushed, except to open kinds.
 	holdsWithoutFirewall bool
-	// holdsOnSecondNetwork lists the paths out that an ordinary second network must not open.
+	// holdsOnSecondNetwork lists the paths that an ordinary second network must not open.
 	holdsOnSecondNetwork []Kind
 }
 
@@ -114,9 +126,30 @@ var Restrictions = []Restriction{
 		closed: kinds(toInternet, toListed), open: kinds(toSibling, fromLAN),
 	},
 	{
-		Name: "nothing-leaves", Modes: withPolicies, options: map[string]string{"egress_policy": "none"},
+		Name: "nothing-leaves", Modes: withPolicies, options: map[string]string{"egress_policy": "none"}, closesDNS: true,
 		closed: slices.Concat(outward, kinds(toHost)), open: kinds(toSibling, fromLAN, fromInternet),
 	},
+	{
+		Name: "nothing-leaves-later", Modes: []Mode{Bridge, Overlay}, setLater: "egress_policy=none\n", closesDNS: true,
+		closed: slices.Concat(outward, kinds(toHost)), open: kinds(toSibling, fromLAN, fromInternet),
+	},
+	{
+		Name: "suggested", Modes: []Mode{Bridge, Overlay}, suggestedLater: true, hasGroups: true,
+		closed: kinds(toInternet, toListed, toLAN, toHost), open: kinds(toPublished, fromLAN, fromInternet),
+	},
+	{
+		Name: "deny-groups-any", Modes: []Mode{Bridge, Overlay}, options: map[string]string{"deny": "client, server -> any"},
+		hasGroups: true, closesDNS: true, closed: slices.Concat(outward, kinds(toHost, toSibling)), open: external,
+	},
+	{
+		Name: "no-rule-out", Modes: []Mode{Bridge}, options: map[string]string{"allow": "client -> internet"}, hasGroups: true,
+		closed: kinds(toLAN, toHost), open: kinds(toSibling, fromLAN),
+	},
+	{
+		Name: "port-for-host", Modes: []Mode{Bridge, Overlay}, options: map[string]string{"policy": "closed", "allow": "host -> server tcp 80 udp 80"},
+		hasGroups: true, closed: slices.Concat(external, kinds(toSibling)), open: kinds(fromHost, toInternet), holdsOnSecondNetwork: external,
+	},
+	{Name: "deny-service", Modes: []Mode{Bridge}, deniesService: true, ipv4Only: true, open: kinds(toSibling)},
 	{
 		Name: "sandbox", Modes: []Mode{Bridge, Overlay},
 		options: map[string]string{"egress": "driver", "egress_allow": "pypi.test,9.9.9.0/24,2620:fe::/64"}, // An overlay requires both.
@@ -143,10 +176,20 @@ type Case struct {
 // Title is also the name of the case's network.
 func (c Case) Title() string { return string(c.Mode) + "-" + c.Name }
 
+// network returns the name that Compose gives it.
+func (c Case) network() string { return project + "_" + c.Title() }
+
 // isUnfilteredOnLAN reports whether the containers share a link with other devices, and have no policy to keep those out.
 func (c Case) isUnfilteredOnLAN() bool {
 	return (c.Mode == ExistingBridge || c.Mode == Macvlan) && (c.internal || c.options["egress"] == "none")
 }
+
+func (r Restriction) changesLater() bool { return r.setLater != "" || r.suggestedLater }
+
+func (r Restriction) isBehindGateway() bool { return strings.HasPrefix(r.options["egress"], "group:") }
+
+// masqueradesClients reports whether the manual says that containers see outside clients at the gateway's address.
+func (c Case) masqueradesClients() bool { return c.Mode == ExistingBridge || c.holdsWithoutFirewall }
 
 // Cases returns each restriction in each mode that accepts it.
 func Cases() (list []Case) {
@@ -173,6 +216,12 @@ func judge(p path) verdict {
 	switch {
 	case p.kind == fromProxy:
 		return mustBeOpen
+	case p.kind == dnsQuery && c.changesLater() && !c.hasRestarted:
+		return eitherWay
+	case p.kind == toPublished && (c.onProxyNetwork || c.sibling.onProxyNetwork):
+		return eitherWay
+	case p.kind == toPublished && slices.Contains(c.closed, toSibling):
+		return mustBeClosed
 	case c.onProxyNetwork && p.kind == unpublished && c.isUnfilteredOnLAN(): // The LAN always could send, and now gets replies.
 		return eitherWay
 	case c.onProxyNetwork && p.kind != toSibling && p.kind != unpublished: // That network opens its own paths.
@@ -203,7 +252,7 @@ func (c *container) judgeUnpublishedPort() verdict {
 // canUse reports whether a container has what it needs for a path that its restriction leaves open.
 func (c *container) canUse(p path) bool {
 	if p.kind == dnsQuery {
-		return !c.ownDNS // With --dns, a query is a packet to the internet like any other.
+		return c.dns == "" // With --dns, a query is a packet to the internet like any other.
 	}
 	return p.target.Addr().Is4() || !c.ipv4Only
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -50,13 +51,16 @@ type Site struct {
 	cases         []Case
 	containers    []*container
 	lastPort      uint16
+	proxyNetwork  string          // the one of ProxyNetworks that containers are on
+	clientSeenAs  map[path]string // the client's address in the last reply on a path
+	namesPolicies bool            // whether the plugin has the option policy_name
 }
 
 // Build starts a site with a network and two containers for each case. bundle is the plugin to install, or "" for
 // build/plugin.
 func Build(t *testing.T, cases []Case, bundle string) *Site {
 	t.Helper()
-	s := &Site{cases: cases, weft: harness.Suite.Weft, lastPort: 10000}
+	s := &Site{cases: cases, weft: harness.Suite.Weft, lastPort: 10000, clientSeenAs: map[path]string{}, namesPolicies: bundle == ""}
 	lan := harness.NewLANOf(t, "lan0", onLAN(routerAddrs)...)
 	s.engine = lan.Host(t, "host", onLAN(hostAddrs), nil, func(*harness.Engine) {})
 	s.nas = lan.Station(t, "nas", onLAN(nasAddrs)...)
@@ -146,25 +150,58 @@ func (s *Site) adminSocket(t *testing.T) string {
 	return filepath.Join(s.engine.State(t), "admin.sock")
 }
 
-// firstNamedPolicy closes nothing that the test tries, but gives an overlay egress=driver.
-const firstNamedPolicy = "deny * -> * udp 9\n"
+// firstRule is a deny rule that closes nothing that the test tries, but gives an overlay egress=driver.
+const firstRule = "* -> * udp 9"
 
 func (s *Site) setPolicies(t *testing.T) {
 	t.Helper()
 	for _, c := range s.cases {
+		if c.suggestedLater {
+			c.setLater = s.suggest(t, c)
+		}
 		if c.setLater != "" {
 			s.setPolicy(t, c, c.setLater)
 		}
 	}
 }
 
-func (s *Site) setPolicy(t *testing.T, c Case, policy string, flags ...string) {
+// suggest uses the open paths of a case, and returns the policy that weft then suggests.
+func (s *Site) suggest(t *testing.T, c Case) string {
+	t.Helper()
+	used := slices.DeleteFunc(s.paths(), func(p path) bool { return p.container.Title() != c.Title() || judge(p) != mustBeOpen })
+	waittest.Until(t, "the connections of "+c.Title()+" are listed", func() bool {
+		s.try(t, used)
+		return len(s.connections(t, c)) >= len(used)
+	})
+	suggestion := s.output(t, "policy", "suggest", c.network())
+	s.output(t, "policy", "try", c.network(), s.policyFile(t, c, suggestion)) // It fails if it would cut a connection.
+	return suggestion
+}
+
+// output runs weft, which must succeed.
+func (s *Site) output(t *testing.T, args ...string) string {
+	t.Helper()
+	out, err := s.command(s.adminSocket(t), args...)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return out
+}
+
+func (s *Site) policyFile(t *testing.T, c Case, policy string) string {
 	t.Helper()
 	file := filepath.Join(s.engine.Dir, c.Title()+".policy")
 	if err := os.WriteFile(file, []byte(policy), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := s.command(s.adminSocket(t), append([]string{"policy", "set", c.Title(), file}, flags...)...); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	return file
+}
+
+func (s *Site) setPolicy(t *testing.T, c Case, policy string, flags ...string) {
+	t.Helper()
+	name := c.network()
+	if s.namesPolicies {
+		name = c.Title()
 	}
+	s.output(t, append([]string{"policy", "set", name, s.policyFile(t, c, policy)}, flags...)...)
 }

@@ -107,11 +107,14 @@ func (x query) withPaths(byPolicies matrix.Answer) matrix.Answer {
 	case byPolicies.Allowed && open < 0 && len(paths) > 0 && !x.from.isGroup && !x.to.isGroup:
 		return paths[0]
 	case byPolicies.Allowed:
-		byPolicies.Notes = x.missingRoutes()
+		byPolicies.Notes = x.routeNotes()
 		return byPolicies
 	case open >= 0:
 		a := paths[open]
 		a.Notes = slices.Insert(a.Notes, 0, fmt.Sprintf("other paths are refused by %s (network %s)", byPolicies.By, byPolicies.Network))
+		if x.Port != datapath.DNSPort { // Docker's resolver needs no route.
+			a.Notes = append(a.Notes, x.routeNotes()...)
+		}
 		return a
 	}
 	return byPolicies
@@ -258,6 +261,13 @@ func (x query) atPublishedPort() (a matrix.Answer, isPublished bool) {
 func (x query) askPublished(server Container, l Link, port uint16) matrix.Answer {
 	note := fmt.Sprintf("port %d of this host leads to port %d of %s", x.Port, port, server.Name)
 	x.Port = port
+	for _, client := range x.from.containers {
+		for _, own := range client.Links { // A network that both are on decides, wherever the port is published.
+			if shared, found := server.linkTo(own.Network); found && shared.isWefts() && own.Own.Gateway {
+				l = shared
+			}
+		}
+	}
 	a := x.ask(x.From, l.ID)
 	a.Notes = append(a.Notes, note)
 	hasRoute := func(c Container) bool { return slices.ContainsFunc(c.Links, Link.hasGateway) }
@@ -271,12 +281,20 @@ func (x query) askPublished(server Container, l Link, port uint16) matrix.Answer
 	return a
 }
 
-// missingRoutes names the containers that may leave, but lack a default route until their next start.
-func (x query) missingRoutes() (notes []string) {
+// routeNotes names the containers that may leave, but whose default route does not lead there.
+func (x query) routeNotes() (notes []string) {
+	if !x.to.outside.Addr.IsValid() {
+		return nil
+	}
 	for _, c := range x.from.containers {
 		waits := func(l Link) bool { return l.Own.DNSAfterRestart == status.DNSOpens }
-		if x.to.outside.Addr.IsValid() && slices.ContainsFunc(c.Links, waits) && !slices.ContainsFunc(c.Links, Link.hasGateway) {
+		if slices.ContainsFunc(c.Links, waits) && !slices.ContainsFunc(c.Links, Link.hasGateway) {
 			notes = append(notes, c.Name+" gets the default route for that at its next start")
+		}
+		for _, l := range c.Links {
+			if l.Own.Gateway && l.hasGateway() && !x.outThrough(c, l).Allowed && len(c.Links) > 1 {
+				notes = append(notes, fmt.Sprintf("%s has its default route on network %s, which refuses this, so ordinary programs fail", c.Name, l.NetworkName))
+			}
 		}
 	}
 	return notes

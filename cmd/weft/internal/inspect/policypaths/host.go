@@ -135,9 +135,12 @@ func (c Container) service() matrix.Service {
 	return matrix.Service{Project: c.Project.Name, Name: c.Service}
 }
 
-// MissedDeny returns a deny rule of a link's policy that has the container's name or service as a group, which the
-// container is not in.
+// MissedDeny returns a deny rule of a link's policy that has the container's name or service as a group, if the container
+// has no group. With one, the user has made a choice.
 func (c Container) MissedDeny(l Link) (rule policy.Rule, group string, found bool) {
+	if len(l.Own.Groups) > 0 {
+		return rule, "", false
+	}
 	return matrix.Member{Names: []string{c.Name}, Groups: l.groups()}.MissedDeny(l.Policy, c.service())
 }
 

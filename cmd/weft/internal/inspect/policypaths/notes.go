@@ -18,14 +18,31 @@ func (h Host) Notes(network string) string {
 		if rule, _, missed := c.MissedDeny(l); missed {
 			notes.add(c, "`deny "+rule.String()+"` does not apply to %s, for lack of the option group")
 		}
-		if rule := c.denyThatClosesDNS(l); rule != "" && c.UsesHostResolver() {
-			notes.add(c, "DNS queries leave through Docker's resolver from %s; to close them from the next start: "+rule)
+		if remark := c.remarkOnOpenDNS(l); remark != "" {
+			notes.add(c, "DNS queries leave through Docker's resolver from %s"+remark)
 		}
 		for _, p := range c.PortsPastPolicy(l) {
 			notes.add(c, p.String()+" of %s is published on network "+p.Publisher.NetworkName+", past this policy; see `weft doctor`")
 		}
 	}
 	return h.DNSLeaks(network) + notes.String()
+}
+
+// remarkOnOpenDNS says what closes the DNS queries of a container that otherwise reaches nothing outside. It returns "" for
+// other containers, and for those of DNSLeaks.
+func (c Container) remarkOnOpenDNS(l Link) string {
+	switch rule := c.denyThatClosesDNS(l); {
+	case !l.hasOwnEgress() || !c.UsesHostResolver():
+		return ""
+	case c.LosesRoute(l):
+		return " until the next start"
+	case rule != "":
+		return "; to close them from the next start: " + rule
+	case !l.ClosesDNS() && l.Policy.LacksRuleOut(l.groups()):
+		return "; to close them, " + l.OwnDNSAdvice("each")
+	default:
+		return ""
+	}
 }
 
 // DNSLeaks returns a comment that names the containers whose DNS queries a network's policy closes, and that keep a default
