@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/weftnet/weft/internal/testutil/waittest"
+
 	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
@@ -64,15 +66,38 @@ func TestSecondNetworkLeaksNothingWhileVPNIsDown(t *testing.T) {
 		e.Run(t, app+"-plain", "--network", networks[0])
 		e.Refuses(t, []string{"--dns"}, "network", "connect", networks[1], app+"-plain")
 	}
+	e.Must(t, "network", "create", "--subnet", "10.63.0.0/24", "dockers")
+	e.Run(t, "caddy", "--network", "dockers")
+	for _, networks := range [][]string{{"private", "dockers"}, {"dockers", "private"}} {
+		app := networks[0] + "-before-" + networks[1]
+		e.Run(t, app, "--network", networks[0], "--dns", vpnSite)
+		e.Must(t, "network", "connect", networks[1], app)
+		waittest.Until(t, "weft knows the port of "+app+" on Docker's bridge", func() bool { return hasForeignPorts(t, e) })
+		try(app)
+		e.Dials(t, "caddy", e.Address(t, app, "dockers"), app)
+		if app == "private-before-dockers" {
+			e.Must(t, "network", "disconnect", "private", app)
+			waittest.Until(t, "the rule has gone with weft's endpoint", func() bool { return !hasForeignPorts(t, e) })
+		}
+	}
 	explainSays(t, e, "proxy-first", harness.Client6, "reaches no public address through network proxy")
 	if leaked() {
 		t.Error("packets have left")
 	}
 
 	// As a control, the same attempts succeed from a container that is not behind the gateway.
+	try("caddy")
+	if !leaked() {
+		t.Error("Docker's own container is cut off")
+	}
 	try("traefik")
 	log, err := os.ReadFile(queries)
 	if err != nil || !leaked() || !strings.Contains(string(log), "traefik.site.test") || strings.Contains(string(log), "first.site.test") {
 		t.Errorf("packets of the proxy have left: %v; the host's DNS server got these queries (%v):\n%s", leaked(), err, log)
 	}
+}
+
+func hasForeignPorts(t *testing.T, e *harness.Engine) bool {
+	t.Helper()
+	return strings.Contains(e.Net(t, "sh", "-c", "nft list set bridge weft foreign_ports 2>&1 || true"), "elements")
 }

@@ -33,7 +33,7 @@ func TestPolicyThatLetsNothingLeaveLetsNoDNSQueryLeave(t *testing.T) {
 			t.Fatalf("the query of %s at %s has left: %v\n%s", container, at, err, queries)
 		}
 	}
-	portAnswers := func() { e.Sees(t, e.LAN.Client, harness.Host4+":8080", "web") }
+	portAnswers := func() { e.Sees(t, e.LAN.Client, harness.Host4+":8080", harness.Client4) }
 	setAndRestart := func(policy, finding string) {
 		t.Helper()
 		out := u.runs("echo '" + policy + "' | weft policy set shop -")
@@ -49,7 +49,8 @@ func TestPolicyThatLetsNothingLeaveLetsNoDNSQueryLeave(t *testing.T) {
 	}
 
 	u.runs("network shop --subnet 10.201.0.0/24 -o egress_policy=none -o dns=true")
-	u.runs("start web --network shop -p 8080:80 --stop-timeout 0")
+	prints("start web --network shop -p 8080:80", "`dns: "+gateway+"`", "allow * -> lan udp 53", "internal: true")(u)
+	u.runs("docker rm web; start front --network shop -p 8080:80 --dns " + gateway + "; start web --network shop --stop-timeout 0")
 	u.runs("network plain; start both --network plain; docker network connect shop both")
 	finds("both", dockerDNS)
 	e.Must(t, "rm", "-f", "both")
@@ -57,6 +58,7 @@ func TestPolicyThatLetsNothingLeaveLetsNoDNSQueryLeave(t *testing.T) {
 	resolves(t, commandsIn(t, e, "web"), "web", gateway, e.Addresses(t, "web", "shop")[0])
 	staysInside("web", dockerDNS)
 	staysInside("web", gateway)
+	staysInside("front", dockerDNS)
 	u.runs("start own --network shop --dns " + server)
 	staysInside("own", dockerDNS)
 	e.Must(t, "rm", "-f", "own")

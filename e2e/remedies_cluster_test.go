@@ -119,7 +119,8 @@ func awaitOriginalWithoutDuplicate(u *siteUser) {
 	})
 }
 
-var choosePassword = []string{"PASSWORD", "'" + harness.Secret + "'"}
+// choosePassword gives a command the password on its standard input.
+var choosePassword = []string{"weft set SECRET=-", "echo '" + harness.Secret + "' | weft set SECRET=-"}
 
 const socketRisk = "whoever controls the plugin then controls the host"
 

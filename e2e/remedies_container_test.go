@@ -276,7 +276,58 @@ func registersAgain(u *siteUser) {
 	u.e.WaitPlugin(u.t)
 }
 
+// namelessProject has no ipam, so weft learns no names. Its blanks are further keys of the service, and the network's options.
+const namelessProject = `services:
+  cam: {image: IMAGE, container_name: cam, %s}
+networks:
+  default: {driver: "` + harness.Driver + `", driver_opts: {%s}}
+`
+
+// frontAndBackProject has a backend whose name sorts first. Its blank is whether that is internal.
+const frontAndBackProject = `services:
+  web: {image: IMAGE, container_name: web, dns: 127.0.0.1, ports: ["8080:80"], networks: [back, front]}
+networks:
+  back: {WEFT, driver_opts: {egress_policy: none}, internal: %t}
+  front: {WEFT}
+`
+
 var policyCases = []remedyCase{
+	{
+		finding: "dns-past-policy",
+		setUp:   inOrder(needsCurrentCompose, composeFile(fmt.Sprintf(namelessProject, `ports: ["8080:80"]`, "")), shell("docker compose up -d")),
+		fault:   prints("echo egress_policy=none | weft policy set shop_default -; docker restart cam", "DNS queries leave", "from cam"),
+		says:    []string{"`dns: 127.0.0.1`"},
+		first:   composeFile(fmt.Sprintf(namelessProject, `ports: ["8080:80"], dns: 127.0.0.1`, "")),
+		types:   []string{"cd "},
+		check:   lanReaches(harness.Host4+":8080", harness.Client4),
+		leaves:  []string{"policy-temporary"},
+		undo:    shell("weft policy forget shop_default --yes"),
+	},
+	{
+		finding: "default-route-closed",
+		setUp:   inOrder(needsCurrentCompose, composeFile(fmt.Sprintf(frontAndBackProject, false)), shell("docker compose up -d")),
+		says:    []string{"`internal: true`"},
+		first:   composeFile(fmt.Sprintf(frontAndBackProject, true)),
+		types:   []string{"cd "},
+		check:   lanReaches(harness.Host4+":8080", harness.Client4),
+	},
+	{
+		finding: "deny-misses-container",
+		setUp:   inOrder(needsCurrentCompose, composeFile(fmt.Sprintf(namelessProject, "", `deny: "cam -> internet"`)), shell("docker compose up -d")),
+		fault:   prints("weft policy test cam internet tcp 443", "allowed"),
+		says:    []string{"group: cam", "group: none"},
+		first:   composeFile(fmt.Sprintf(namelessProject, "networks: {default: {driver_opts: {group: cam}}}", `deny: "cam -> internet"`)),
+		types:   []string{"cd "},
+		check:   prints("weft policy test cam internet tcp 443", "refused"),
+	},
+	{
+		finding: "port-past-policy",
+		setUp: inOrder(needsNamesFromDocker, shell(`docker network create proxy; network shop -o policy=closed -o allow='host -> * tcp 80'
+start web --network proxy -p 8080:80; docker network connect shop web`)),
+		fault: prints("weft policy test lan web tcp 80", "allowed by Docker"),
+		types: []string{"weft migrate --network proxy"},
+		check: func(u *siteUser) { awaitClosed(u.t, u.e.LAN.Client, publishedAtHost) },
+	},
 	{
 		finding: "policy-lost",
 		setUp:   shell("network shop; echo policy=closed | weft policy set shop -"),

@@ -40,6 +40,8 @@ func TestNftablesServiceStartsFromRulesetSavedWithWeft(t *testing.T) {
 
 		install -D -m 644 /run/dir/nftables-weft.conf /etc/systemd/system/nftables.service.d/weft.conf
 		install -m 644 /run/dir/nftables-weft.sh /etc/systemd/system/nftables.service.d/weft.sh
+		install -m 644 /run/dir/nftables-weft-reload.conf /etc/systemd/system/nftables.service.d/00-weft-reload.conf
+		install -m 644 /run/dir/nftables-weft-reload.sh /etc/systemd/system/nftables.service.d/weft-reload.sh
 		systemctl daemon-reload
 		systemctl start nftables || { journalctl --no-pager --unit nftables; exit 1; }
 		nft list chain inet owner input

@@ -38,7 +38,10 @@ type restrictedProject struct {
 }
 
 var restrictedProjects = []restrictedProject{
-	{name: "sealed", options: "egress_policy: none", port: "8081", note: "its policy lets nothing leave"},
+	{
+		name: "sealed", options: "egress_policy: none", port: "8081",
+		note: "has no --dns", refusal: "--dns", old: "hostname: sealed", fixed: "hostname: sealed\n    dns: 127.0.0.1",
+	},
 	{name: "sandbox", options: `egress_allow: "93.184.215.0/24,listed.test"`, web: "dns: " + vpnSite, port: "8082"},
 	{
 		name: "private", options: `egress: "group:vpn"`, web: "networks: [default, proxy]", port: "8083",

@@ -7,13 +7,14 @@ import (
 
 func TestOnlyNewPolicyIsRefusedForForeignKeywordsAndSites(t *testing.T) {
 	for text, advice := range map[string]string{
-		"deny * -> wan":                     "write internet",
-		"deny WAN -> web tcp 22":            "write internet",
-		"deny * -> db,all":                  "write any",
-		"deny * -> outside":                 "write internet",
-		"policy=closed; allow web -> world": "write internet",
-		"deny * -> tracker.example.com":     "egress_allow",
-		"deny * -> example.xn--p1ai":        "egress_allow",
+		"deny * -> wan":                                       "write internet",
+		"deny WAN -> web tcp 22":                              "write internet",
+		"deny * -> db,all":                                    "write any",
+		"deny * -> outside":                                   "write internet",
+		"policy=closed; allow web -> world":                   "write internet",
+		"deny * -> tracker.example.com":                       "egress_allow",
+		"policy=closed; allow app -> api.example.com tcp 443": "egress_allow",
+		"deny * -> example.xn--p1ai":                          "egress_allow",
 
 		"deny * -> api.v2":                       "",
 		"deny shop.web -> db":                    "",

@@ -31,10 +31,11 @@ func keptRouteNotes(about string, c policypaths.Container, l policypaths.Link) (
 	if l.Gateway4+l.Gateway6 == "" {
 		restart := remedy.RestartAll(remedy.Container{Name: c.Name, Uninspected: true})
 		note := about + " may see all clients at the gateway's address, which opens its own allow lists. " +
-			restart.Text("It gets a default route, and sees their addresses, once you type after the upgrade: ")
+			"A restart ends that, by giving it a default route; " + restart.Text("after the upgrade, type: ")
 		if other, found := c.OtherWayOut(l); found {
-			note += fmt.Sprintf(". That route may replace the one of %s, and cut it off from the outside: first give network %s `internal: true`, "+
-				"or the container `gw_priority: 1` on %[1]s.", other.NetworkName, l.NetworkName)
+			notes = append(notes, fmt.Sprintf("%s gets a default route there at its next start, which may replace the one of %s, and cut it off "+
+				"from the outside. First give network %s `internal: true`, or the container `gw_priority: 1` on %[2]s.",
+				about, other.NetworkName, l.NetworkName))
 		}
 		notes = append(notes, note)
 	}

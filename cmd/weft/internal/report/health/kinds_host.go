@@ -69,7 +69,7 @@ func hostKinds() map[Code]Kind {
 		FirewallFlushes: {
 			Severity: Note, Title: "a reload of the firewall removes weft's rules too",
 			Follows: "a running plugin restores them within a second; a stopped one leaves networks open to each other",
-			Do:      "reload the firewall only while the plugin runs",
+			Do:      "reload the firewall only while the plugin runs, and by its systemd service, for which weft install adds a drop-in",
 		},
 		FirewallReload: {
 			Severity: Note, Title: "a saved firewall has rules of weft's that a reload may not load",
