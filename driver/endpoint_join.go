@@ -71,7 +71,7 @@ func (d *Driver) joinEndpointLocked(ctx context.Context, n *network, e *endpoint
 	if err := d.checkHostDNSLocked(n, e, sandbox, mode.WithRouteChosen(n.rec, e.rec, publishes).NoDefaultRoute); err != nil {
 		return err
 	}
-	if err := d.checkClosedDNSAtJoinLocked(n, e, portMap, publishes); err != nil {
+	if err := d.checkClosedDNSAtJoinLocked(ctx, n, e, portMap, publishes); err != nil {
 		return err
 	}
 	if err := d.checkNotOnOverlappingNetwork(n, sandbox); err != nil {

@@ -32,31 +32,53 @@ func (n *network) hasFirstPolicy(set uint64) bool {
 	return first != nil && *first == set
 }
 
+// stopRefusing is for a network that admits a container of which the engine has told too little. At a later start, the
+// engine may tell more, and the container must still come back.
+func (d *Driver) stopRefusing(ctx context.Context, n *network) error {
+	if n.firstPolicy.Load() == nil {
+		return nil
+	}
+	if err := d.nets.Delete(ctx, firstPolicyPrefix+n.id); err != nil {
+		return err
+	}
+	n.firstPolicy.Store(nil)
+	return nil
+}
+
 // checkAdmission refuses a new endpoint that the policy would miss. No lock is held.
-func checkAdmission(r endpointRequest, req plugin.CreateEndpointRequest) error {
+func (d *Driver) checkAdmission(ctx context.Context, r endpointRequest, req plugin.CreateEndpointRequest) error {
 	if !r.n.hasFirstPolicy(r.netRec.PolicySet) {
 		return nil
 	}
-	var err error
-	if len(r.options.Groups) == 0 {
-		err = policygaps.CheckGroups(r.netRec, r.rec, r.name)
+	if _, hostDNS := dnsOf(req); hostDNS {
+		if err := policygaps.CheckHostDNS(r.netRec, r.rec, r.portMap.ReachesBeyondHost(r.netRec)); err != nil {
+			return err
+		}
 	}
-	if _, hostDNS := dnsOf(req); hostDNS && err == nil {
-		err = policygaps.CheckHostDNS(r.netRec, r.rec, r.portMap.ReachesBeyondHost(r.netRec))
+	switch {
+	case len(r.options.Groups) > 0 || len(r.netRec.Options.Policy.DeniedGroups()) == 0:
+		return nil
+	case r.name == "":
+		return d.stopRefusing(ctx, r.n)
+	default:
+		return policygaps.CheckGroups(r.netRec, r.rec, r.name)
 	}
-	return err
 }
 
 // checkClosedDNSAtJoinLocked completes checkAdmission for a container that has joined a network of Docker's first, whose
 // ports only Join shows. The engine joins networks in any order, and the first start must already fail. It also logs a
 // container that starts although its DNS queries leave.
 // The caller holds e.mu.
-func (d *Driver) checkClosedDNSAtJoinLocked(n *network, e *endpoint, portMap publish.Map, publishes bool) error {
+func (d *Driver) checkClosedDNSAtJoinLocked(ctx context.Context, n *network, e *endpoint, portMap publish.Map, publishes bool) error {
 	d.mu.Lock()
-	lacksDNS := e.hostDNS || !e.ownDNS && e.requester != "" // The engines that send names always send --dns too.
+	hasDNS := e.ownDNS
+	isKnown := e.hostDNS || e.requester != "" // The engines that send names always send --dns too.
 	d.mu.Unlock()
-	if !lacksDNS || !mode.WithRouteChosen(n.rec, e.rec, publishes).KeepsRoute {
+	if hasDNS || !mode.WithRouteChosen(n.rec, e.rec, publishes).KeepsRoute {
 		return nil
+	}
+	if !isKnown {
+		return d.stopRefusing(ctx, n)
 	}
 	if err := policygaps.CheckHostDNS(n.rec, e.rec, portMap.ReachesBeyondHost(n.rec)); err != nil && n.hasFirstPolicy(n.rec.PolicySet) {
 		return err

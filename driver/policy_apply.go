@@ -74,7 +74,7 @@ func (d *Driver) Admits(client netip.Addr, proto datapath.Proto, to netip.AddrPo
 		}
 		rules := policy.PortRules{Own: n.membershipLocked(e)}
 		if !from.Member && !slices.ContainsFunc(e.sharedSubnets, func(s sharedSubnet) bool { return s.subnet.Contains(client) }) {
-			rules.Others = e.portRules.Others
+			rules.Others, rules.Unprotected = e.portRules.Others, e.portRules.Unprotected
 		}
 		verdict, _ := rules.Decide(from, proto, to.Port())
 		return verdict.Allowed

@@ -3,10 +3,9 @@ package driver
 import (
 	"slices"
 
+	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
-
-	"github.com/weftnet/weft/driver/mode"
 	"github.com/weftnet/weft/driver/status"
 )
 

@@ -74,3 +74,24 @@ func TestPortsGoToNetworkThatAdmitsClientsInAnyOrderOfJoins(t *testing.T) {
 		})
 	}
 }
+
+// An engine before 29 leaves out ports and --dns if the container has joined a network of Docker's first.
+func TestContainerThatHasRunIsNotRefusedWhenEngineTellsMore(t *testing.T) {
+	t.Parallel()
+	p := newPoliced(t, map[string]any{"egress_policy": "none"}, nil)
+	ports := map[string]any{plugin.OptionPortMap: []any{map[string]any{"Proto": 6.0, "Port": 80.0, "HostPort": 8080.0, "HostPortEnd": 8080.0}}}
+	create := func(endpoint, address string, options map[string]any) error {
+		_, err := p.d.handleCreateEndpoint(t.Context(), plugin.CreateEndpointRequest{
+			NetworkID: net1, EndpointID: endpoint, Options: options, Interface: &wire.EndpointInterface{Address: address, AddressIPv6: "fd00:1::" + endpoint[:2] + "/64"},
+		})
+		return err
+	}
+	if create(ep2, "10.1.0.3/24", ports) == nil {
+		t.Fatal("a container without --dns is admitted")
+	}
+	p.ok("CreateEndpoint", create(ep1, "10.1.0.2/24", nil))
+	_, err := p.d.handleJoin(t.Context(), plugin.JoinRequest{NetworkID: net1, EndpointID: ep1, SandboxKey: sandboxKey, Options: ports})
+	p.ok("Join", err)
+	p.restart()
+	p.ok("CreateEndpoint with the ports", create(ep2, "10.1.0.3/24", ports))
+}

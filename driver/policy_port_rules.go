@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/driver/mode"
-
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -39,9 +38,15 @@ func (d *Driver) wantedPortRulesLocked(n *network, e *endpoint) (rules policy.Po
 			continue
 		}
 		if m := other.membershipLocked(sibling); len(m.NamedPorts()) > 0 {
-			rules.Own, rules.Others = n.membershipLocked(e), append(rules.Others, m)
+			rules.Others = append(rules.Others, m)
 		}
 	}
+	if len(rules.Others) == 0 {
+		return rules
+	}
+	o := n.rec.Options
+	rules.Own = n.membershipLocked(e)
+	rules.Unprotected = o.Bridge != "" || o.Gateway4 == record.GatewayUnprotected || o.Gateway6 == record.GatewayUnprotected
 	slices.SortFunc(rules.Others, func(a, b policy.Membership) int { return strings.Compare(a.Network, b.Network) })
 	return rules
 }

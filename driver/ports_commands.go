@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weftnet/weft/driver/status"
-
 	"github.com/weftnet/weft/driver/internal/savedports"
 	"github.com/weftnet/weft/driver/publish"
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/remedy"
 )
 

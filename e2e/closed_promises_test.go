@@ -71,7 +71,11 @@ func checkPromises(t *testing.T, site *promises.Site) {
 	t.Run("after down and up", site.Check)
 	t.Run("during reloads", func(t *testing.T) { site.CheckReloads(t, 3) })
 	t.Run("after reloads", site.Check)
-	for _, network := range promises.ProxyNetworks {
+	networks := promises.ProxyNetworks
+	if !harness.Nightly("TestWhatIsClosedStaysClosed: a second network whose name sorts last") {
+		networks = networks[1:]
+	}
+	for _, network := range networks {
 		site.AddSecondNetworks(t, network)
 		t.Run("with "+network, site.Check)
 		site.Restart(t)

@@ -8,9 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/internal/testutil/waittest"
-
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 
 // TestSecondNetworkLeaksNothingWhileVPNIsDown has apps behind an egress gateway that does not run, and on the network of

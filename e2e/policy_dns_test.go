@@ -49,7 +49,7 @@ func TestPolicyThatLetsNothingLeaveLetsNoDNSQueryLeave(t *testing.T) {
 	}
 
 	u.runs("network shop --subnet 10.201.0.0/24 -o egress_policy=none -o dns=true")
-	prints("start web --network shop -p 8080:80", "`dns: "+gateway+"`", "allow * -> lan udp 53", "internal: true")(u)
+	prints("start web --network shop -p 8080:80", "`dns: "+gateway+"`", "* -> lan udp 53", "internal: true")(u)
 	u.runs("docker rm web; start front --network shop -p 8080:80 --dns " + gateway + "; start web --network shop --stop-timeout 0")
 	u.runs("network plain; start both --network plain; docker network connect shop both")
 	finds("both", dockerDNS)

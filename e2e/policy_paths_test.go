@@ -53,12 +53,20 @@ func TestDroppingRuleOpensNoPortOfAnotherNetwork(t *testing.T) {
 	lanReaches(harness.Host4+":8081", "web")(u)
 	awaitClosed(t, u.e.LAN.Client, publishedAtHost)
 
+	u.runs("network other; start guest --network other")
+	prints("weft policy test guest web tcp 80", "refused")(u)
+	prints("weft policy test guest host tcp 8080", "refused")(u)
+
 	const closing, opening = "deny lan,internet -> web tcp 80", "allow lan,internet -> web tcp 80"
 	prints("echo policy=closed | weft policy set shop -", "nothing was changed", "`"+closing+"`", "`"+opening+"`")(u)
 	u.runs("echo 'policy=closed; " + closing + "' | weft policy set shop -; weft set --restart")
 	awaitClosed(t, u.e.LAN.Client, publishedAtHost)
 	u.runs("echo 'policy=closed; " + opening + "' | weft policy set shop -")
 	lanReaches(publishedAtHost, harness.Client4)(u)
+
+	u.runs("echo 'policy=closed; allow host -> * tcp 80' | weft policy set proxy -")
+	awaitClosed(t, u.e.LAN.Client, publishedAtHost)
+	prints("echo policy=closed | weft policy set proxy -", "would follow the network shop and open")(u)
 }
 
 func TestNewNetworkRefusesContainerThatDenyRuleWouldMiss(t *testing.T) {
@@ -148,6 +156,9 @@ func TestReloadOfNftablesOpensNothing(t *testing.T) {
 	if got := strings.TrimSpace(icmpOf("db", "IcmpInEchos")); got != "0" {
 		t.Errorf("%s pings have passed", got)
 	}
+
+	u.project().write(t, "nftables.conf", "flush ruleset bridge\n")
+	u.runs(`sh reload.sh unit; nft list table inet owner4`) // A flush of one family leaves the others.
 
 	// Some versions of nft cannot load what they list.
 	for _, line := range []string{"restored: ", "repaired: "} {

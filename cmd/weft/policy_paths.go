@@ -59,14 +59,14 @@ func checkOpenedPorts(paths policypaths.Host, n matrix.Network, next policy.Poli
 	}
 	first := ports[0]
 	return fmt.Errorf("network %s: without a rule for it, %s of %s would follow the network %s and open, so nothing was changed; "+
-		"to keep it closed, add `deny %s`; to open it to everybody, add `allow %s`",
-		n.Title(), first, first.Container.Name, first.Publisher.NetworkName, strings.Join(rules, "; deny "), strings.Join(rules, "; allow "))
+		"leave that rule in, or to close the port for all, this host too, add `deny %s`; to open it to everybody, add `allow %s`",
+		n.Title(), first, first.Container.Name, first.Follows(n.ID), strings.Join(rules, "; deny "), strings.Join(rules, "; allow "))
 }
 
 // openedPortsNote names the same ports for a command that asks first.
 func openedPortsNote(paths policypaths.Host, n matrix.Network, next policy.Policy) (note string) {
 	for _, port := range paths.OpenedPorts(n.ID, next) {
-		note += fmt.Sprintf("# %s of %s would follow the network %s, and open\n", port, port.Container.Name, port.Publisher.NetworkName)
+		note += fmt.Sprintf("# %s of %s would follow the network %s, and open\n", port, port.Container.Name, port.Follows(n.ID))
 	}
 	return note
 }

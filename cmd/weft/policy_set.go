@@ -94,7 +94,8 @@ func (p program) setNetworkPolicy(ctx context.Context, find func() (string, erro
 	if err := checkOpenedPorts(paths, n, change.after); err != nil {
 		return err
 	}
-	change.containerNotes += paths.WithPolicy(n.ID, change.after).DNSLeaks(n.ID)
+	then := paths.WithPolicy(n.ID, change.after)
+	change.containerNotes += then.OtherNetworks(n.ID) + then.DNSLeaks(n.ID)
 	if dryRun {
 		change.containerNotes += p.cutConnectionsNote(ctx, find, n, change.after, "would cut")
 		return p.previewPolicy(ctx, find, change)

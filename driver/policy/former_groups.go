@@ -90,7 +90,7 @@ func (p Policy) GroupsForDeny(groups []string) []string {
 	if !slices.ContainsFunc(groups, isFormer) {
 		return groups
 	}
-	former := slices.DeleteFunc(p.deniedGroups(), func(group string) bool { return !hasFormer(groups, group) })
+	former := slices.DeleteFunc(p.DeniedGroups(), func(group string) bool { return !hasFormer(groups, group) })
 	return slices.Concat(groups, former)
 }
 
@@ -100,12 +100,13 @@ func (p Policy) forDeny(x Party) Party {
 	return x
 }
 
-func (p Policy) deniedGroups() []string { return Policy{Deny: p.Deny}.Groups() }
+// DeniedGroups returns the groups that deny rules name.
+func (p Policy) DeniedGroups() []string { return Policy{Deny: p.Deny}.Groups() }
 
 // formerEntries returns the entries for former groups that make a difference under the policy.
 func (p Policy) formerEntries() map[string]bool {
 	entries := map[string]bool{allFormer: true}
-	for _, group := range p.deniedGroups() {
+	for _, group := range p.DeniedGroups() {
 		entries[asFormer(group)] = true
 	}
 	return entries

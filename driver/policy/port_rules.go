@@ -22,9 +22,15 @@ type Membership struct {
 
 func (m Membership) server() Party { return Party{Member: true, Groups: m.Groups} }
 
-// outsideRules returns the rules that cover the container's outside clients.
+// outsideRules returns the rules that cover the container's outside clients. Those for its former groups count, so that
+// losing a group opens no port.
 func (m Membership) outsideRules() []Rule {
-	return slices.Concat(fromOutside(m.Policy.Allow, m.server()), fromOutside(m.Policy.Deny, m.Policy.forDeny(m.server())))
+	server := m.server()
+	if slices.ContainsFunc(m.Groups, isFormer) {
+		former := slices.DeleteFunc(m.Policy.Groups(), func(group string) bool { return !hasFormer(m.Groups, group) })
+		server.Groups = slices.Concat(m.Groups, former)
+	}
+	return slices.Concat(fromOutside(m.Policy.Allow, server), fromOutside(m.Policy.Deny, server))
 }
 
 // NamedPorts returns the container's ports that a rule about outside clients names. A rule without ports names none.
@@ -70,6 +76,8 @@ func (m Membership) allowsByRule(client Party, proto datapath.Proto, port uint16
 type PortRules struct {
 	Own    Membership
 	Others []Membership // the container's other networks that name ports
+	// Unprotected is set if clients need no published port on Own. Another network's rule then opens nothing there.
+	Unprotected bool
 }
 
 // Names reports whether the policy of another network decides about a port.
@@ -81,7 +89,7 @@ func (r PortRules) Names(proto datapath.Proto, port uint16) bool {
 // allow the client. So must the policy of Own, unless it has no rule for the port, and another's rule admits the client.
 func (r PortRules) Decide(client Party, proto datapath.Proto, port uint16) (verdict Decision, network string) {
 	verdict, network = r.Own.Policy.Decide(client, r.Own.server(), proto, port), r.Own.Network
-	ownRuleRefuses := !verdict.Allowed && r.Own.hasRuleFor(proto, port)
+	ownRuleRefuses := !verdict.Allowed && (r.Unprotected || r.Own.hasRuleFor(proto, port))
 	for _, m := range r.Others {
 		if !m.Names(proto, port) {
 			continue

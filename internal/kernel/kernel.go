@@ -8,8 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/weftnet/weft/internal/supervise"
-
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sys/unix"
 
@@ -24,6 +22,7 @@ import (
 	"github.com/weftnet/weft/internal/kernel/sysctl"
 	"github.com/weftnet/weft/internal/kernel/wireguard"
 	"github.com/weftnet/weft/internal/kernel/xfrm"
+	"github.com/weftnet/weft/internal/supervise"
 )
 
 // Config is the configuration of a Kernel.

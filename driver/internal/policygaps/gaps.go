@@ -6,20 +6,15 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/weftnet/weft/driver/policy"
-
 	"github.com/weftnet/weft/driver/mode"
+	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/remedy"
 )
 
-// CheckGroups returns an error if a deny rule has a container's name or service as a group, which the container lacks. name
-// is "" if the engine has not sent it.
+// CheckGroups returns an error if a deny rule has a container's name or service as a group, which the container lacks.
 func CheckGroups(n record.Network, e record.Endpoint, name string) error {
-	if name == "" {
-		return nil
-	}
 	container := matrix.Member{Names: []string{name}, Groups: e.Groups}
 	rule, group, found := container.MissedDeny(n.Options.Policy, matrix.Service{})
 	if !found {
@@ -34,13 +29,13 @@ func CheckHostDNS(n record.Network, e record.Endpoint, publishes bool) error {
 	if !mode.WithRouteChosen(n, e, publishes).KeepsRoute {
 		return nil
 	}
-	return fmt.Errorf("%s; to let them leave, %s; if this network is a backend, give it `internal: true`",
+	return fmt.Errorf("%s; to let them leave, %s; if this network is a backend, and another publishes the ports, give it `internal: true`",
 		DNSLeaves(n), howToAllowDNS(n.Options.Policy, e.Groups))
 }
 
 func howToAllowDNS(p policy.Policy, groups []string) string {
 	if rule, found := p.RuleForDNS(groups); found {
-		return "add the rule `allow " + rule.String() + "`"
+		return "add `" + rule.String() + "` to the allow rules"
 	}
 	return "narrow the deny rule, so that it leaves `lan udp 53` open"
 }

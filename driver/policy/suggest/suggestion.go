@@ -5,10 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/driver/policy/matrix"
-
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/connections"
+	"github.com/weftnet/weft/driver/policy/matrix"
 )
 
 // Suggestion is a closed policy that allows the recorded connections. Its texts are single printable lines.

@@ -9,14 +9,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weftnet/weft/internal/lazyregexp"
-
 	"github.com/sirupsen/logrus"
 	"golang.org/x/sync/singleflight"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/allowlist"
+	"github.com/weftnet/weft/internal/lazyregexp"
 	"github.com/weftnet/weft/internal/resolver"
 	"github.com/weftnet/weft/internal/supervise"
 )

@@ -12,9 +12,8 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/weftnet/weft/internal/remedy"
-
 	"github.com/weftnet/weft/e2e/internal/harness"
+	"github.com/weftnet/weft/internal/remedy"
 	"github.com/weftnet/weft/internal/testutil/waittest"
 )
 

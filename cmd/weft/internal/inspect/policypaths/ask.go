@@ -1,6 +1,7 @@
 package policypaths
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -101,6 +102,13 @@ func (x query) withPaths(byPolicies matrix.Answer) matrix.Answer {
 	if a, isPublished := x.atPublishedPort(); isPublished {
 		return a
 	}
+	if len(x.to.containers) == 1 && !x.to.isGroup {
+		for _, l := range x.to.containers[0].Links {
+			if a, isNamed := x.byPortRules(x.to.containers[0], l); isNamed {
+				return a
+			}
+		}
+	}
 	paths := x.paths(byPolicies)
 	open := slices.IndexFunc(paths, func(a matrix.Answer) bool { return a.Allowed })
 	switch {
@@ -178,6 +186,8 @@ func (x query) outThrough(c Container, l Link) matrix.Answer {
 	switch gateway := l.Status.Options["egress"]; {
 	case x.to.outside.Host && !l.meetsHost():
 		return refused("the lack of host_access=true")
+	case x.to.outside.Host && !x.isGatewayOf(l) && !l.isOnLAN() && !slices.ContainsFunc(c.Links, Link.hasGateway) && !l.hasRoutes():
+		return refused("the lack of a default route")
 	case isInternal && !x.to.outside.Host && (isPublic || !l.isOnLAN()):
 		return refused("--internal or egress=none")
 	case isPublic && (l.Own.PrivateOnly || l.Docker.Driver == "bridge" && slices.ContainsFunc(c.Links, Link.isBehindGateway)):
@@ -191,6 +201,11 @@ func (x query) outThrough(c Container, l Link) matrix.Answer {
 }
 
 func (l Link) isBehindGateway() bool { return l.Status.Options["egress"] != "" && !l.Own.EgressGateway }
+
+// hasRoutes reports whether the link gives the container routes besides a default route.
+func (l Link) hasRoutes() bool {
+	return l.Docker.Options["routes"] != "" || l.Status.Options["egress_allow"] != ""
+}
 
 // meetsHost reports whether the container and this host reach each other on the link.
 func (l Link) meetsHost() bool { return !l.isOnParent() || l.Status.Options["host_access"] == "true" }
@@ -258,17 +273,41 @@ func (x query) atPublishedPort() (a matrix.Answer, isPublished bool) {
 	return a, false
 }
 
+// byPortRules returns the verdict for a container that shares no network with the server, if the server publishes the port
+// on a link, and the policy of another of its networks names it. That container is an outside client.
+func (x query) byPortRules(server Container, l Link) (a matrix.Answer, isNamed bool) {
+	rules := server.portRules(l)
+	if len(x.from.containers) != 1 || !hasPort(l.ports(), x.Proto, x.Port) || !rules.Names(x.Proto, x.Port) {
+		return a, false
+	}
+	client := x.from.containers[0]
+	isShared := func(own Link) bool {
+		return slices.ContainsFunc(server.Links, func(l Link) bool { return l.Network == own.Network })
+	}
+	if slices.ContainsFunc(client.Links, isShared) {
+		return a, false
+	}
+	if a = x.ask(x.From, "lan"); !a.Allowed {
+		return a, true
+	}
+	verdict, network := rules.Decide(policy.Party{Addr: cmp.Or(client.Links[0].IPv4, client.Links[0].IPv6)}, x.Proto, x.Port)
+	return matrix.Answer{Network: network, Allowed: verdict.Allowed, By: verdict.By}, true
+}
+
 func (x query) askPublished(server Container, l Link, port uint16) matrix.Answer {
 	note := fmt.Sprintf("port %d of this host leads to port %d of %s", x.Port, port, server.Name)
 	x.Port = port
+	a, isNamed := x.byPortRules(server, l)
+	if !isNamed {
+		a = x.ask(x.From, l.ID)
+	}
 	for _, client := range x.from.containers {
-		for _, own := range client.Links { // A network that both are on decides, wherever the port is published.
-			if shared, found := server.linkTo(own.Network); found && shared.isWefts() && own.Own.Gateway {
-				l = shared
+		for _, own := range client.Links { // The network through which the client sends must agree, if the server is on it.
+			if shared, found := server.linkTo(own.Network); found && a.Allowed && own.Own.Gateway {
+				a = x.ask(x.From, shared.ID)
 			}
 		}
 	}
-	a := x.ask(x.From, l.ID)
 	a.Notes = append(a.Notes, note)
 	hasRoute := func(c Container) bool { return slices.ContainsFunc(c.Links, Link.hasGateway) }
 	if !a.Allowed || len(x.from.containers) == 0 || slices.ContainsFunc(x.from.containers, hasRoute) {

@@ -51,7 +51,8 @@ func (h Host) DNSLeaks(network string) string {
 	notes := noteList{}
 	for _, c := range h.Containers {
 		if l, found := c.linkTo(network); found && c.KeepsRoute(l) && c.UsesHostResolver() {
-			notes.add(c, "for the sake of outside clients, DNS queries leave through Docker's resolver from %s; to close them, "+l.OwnDNSAdvice("each"))
+			notes.add(c, "for the sake of outside clients, DNS queries leave through Docker's resolver from %s; to close them, "+
+				l.OwnDNSAdvice("each")+"; without that, a network that is created with this policy refuses them")
 		}
 	}
 	return notes.String()

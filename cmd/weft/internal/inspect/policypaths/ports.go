@@ -3,6 +3,7 @@ package policypaths
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
@@ -10,7 +11,7 @@ import (
 
 // portRules returns the rules for the ports that the plugin publishes on a link, as the plugin applies them.
 func (c Container) portRules(l Link) policy.PortRules {
-	rules := policy.PortRules{Own: l.membership()}
+	rules := policy.PortRules{Own: l.membership(), Unprotected: l.isUnprotected() || l.isOnExistingBridge()}
 	if l.Status.Options["publish"] == string(record.PublishAll) {
 		return rules
 	}
@@ -95,23 +96,34 @@ func (p Port) opens(before, after policy.PortRules) bool {
 }
 
 // OpenedPorts returns the ports that a network's next policy would open by no longer naming them: they would follow the
-// network that publishes them.
+// container's other network.
 func (h Host) OpenedPorts(network string, next policy.Policy) (list []Port) {
 	for _, p := range h.NamedPorts() {
 		l, isOnNetwork := p.Container.linkTo(network)
-		if !isOnNetwork || l.ID == p.Publisher.ID || !l.membership().Names(p.Proto, p.First) {
+		if !isOnNetwork {
 			continue
 		}
 		changed := Host{Containers: []Container{p.Container}}.WithPolicy(network, next).Containers[0]
-		l, _ = changed.linkTo(network)
-		for _, dropped := range l.membership().Unnamed(p.Ports) {
+		then, _ := changed.linkTo(network)
+		publisher, _ := changed.linkTo(p.Publisher.Network)
+		before, after := p.Container.portRules(p.Publisher), changed.portRules(publisher)
+		for _, dropped := range then.membership().Unnamed(p.Ports) {
 			p.Ports = dropped
-			if p.opens(p.Container.portRules(p.Publisher), changed.portRules(p.Publisher)) {
+			opensByOwnRule := l.ID == publisher.ID && p.opens(policy.PortRules{Own: before.Own}, policy.PortRules{Own: after.Own})
+			if p.opens(before, after) && !opensByOwnRule {
 				list = append(list, p)
 			}
 		}
 	}
 	return list
+}
+
+// Follows returns the name of the network that decides about the port if the given one does not.
+func (p Port) Follows(network string) string {
+	if p.Publisher.Network != network {
+		return p.Publisher.NetworkName
+	}
+	return strings.Join(p.NamedBy(), " and ")
 }
 
 // Receiver returns the word by which a rule of a network names the port's container.

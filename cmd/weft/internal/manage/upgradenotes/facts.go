@@ -9,12 +9,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/policypaths"
-
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/policypaths"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/portreader"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
