@@ -5,6 +5,8 @@ package promises
 import (
 	"slices"
 	"strings"
+
+	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
 // Kind is a class of paths, seen from a container.
@@ -252,7 +254,8 @@ func (c *container) judgeUnpublishedPort() verdict {
 // canUse reports whether a container has what it needs for a path that its restriction leaves open.
 func (c *container) canUse(p path) bool {
 	if p.kind == dnsQuery {
-		return c.dns == "" // With --dns, a query is a packet to the internet like any other.
+		// With --dns, or before Docker 28, a query is a packet from the container like any other.
+		return c.dns == "" && (harness.Suite.Version.Major >= 28 || !slices.Contains(c.closed, toLAN))
 	}
 	return p.target.Addr().Is4() || !c.ipv4Only
 }
