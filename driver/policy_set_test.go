@@ -147,14 +147,14 @@ func TestDeleteDuringPolicyChangeLeavesNoElements(t *testing.T) {
 	r.idle()
 }
 
-// TestRefusedStepOfPolicyChangeLeavesOldPolicy refuses each step in turn. The ranges overlap, so the change has
+// TestRefusedStepOfPolicyChangeLeavesOldPolicy refuses each step in turn. A subnet goes, so the change has
 // temporary elements, which must go too.
 func TestRefusedStepOfPolicyChangeLeavesOldPolicy(t *testing.T) {
 	r, _ := newSpanningRig(t)
 	r.must("CreateNetwork", createNetwork(net1, "10.1.0.0/24", ""))
 	r.must("CreateEndpoint", inGroups(ep1, "10.1.0.2/24", "db"))
 	r.must("CreateEndpoint", inGroups(ep2, "10.1.0.3/24", "web"))
-	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny web -> db tcp 80-90\ndeny db -> host"), NetworkDescription{}); err != nil {
+	if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, "deny web -> db tcp 80-90\ndeny db -> host,8.8.8.8"), NetworkDescription{}); err != nil {
 		t.Fatal(err)
 	}
 	before := r.kernel.text()

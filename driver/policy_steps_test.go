@@ -66,7 +66,7 @@ func TestRepairAddsDeniedPortsBeforeAllowingAllOthers(t *testing.T) {
 	}
 	n := r.d.networks[net1]
 	rec := n.rec
-	rec.Options.Policy = aPolicy(t, old+"allow host -> db\ndeny host -> db udp 90-110")
+	rec.Options.Policy = aPolicy(t, old+"allow host -> db\ndeny host -> db udp 96-111")
 	if err := r.d.saveNetworkLocked(t.Context(), n, rec); err != nil {
 		t.Fatal(err)
 	}

@@ -51,8 +51,7 @@ func TestWhatIsClosedStaysClosed(t *testing.T) {
 	}
 }
 
-// dealToHosts gives each host a case in turn, so that similar cases get different hosts. The kernel's time to remove a
-// policy that tells lan from internet grows with the number of such policies on the host.
+// dealToHosts gives each host a case in turn, so that similar cases get different hosts.
 func dealToHosts(cases []promises.Case) [][]promises.Case {
 	const networksPerHost = 7
 	hosts := make([][]promises.Case, (len(cases)+networksPerHost-1)/networksPerHost)

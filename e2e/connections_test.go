@@ -81,7 +81,7 @@ func TestConnectionsNameNoStrangerAndSuggestNoProbe(t *testing.T) {
 	if out := u.runs("weft connections shop --json"); strings.Contains(out, "stopped") {
 		t.Errorf("the JSON names a stopped container:\n%s", out)
 	}
-	const onlyClient = "policy=closed\negress_policy=none\nallow lan -> web tcp 80\n"
+	const onlyClient = "policy=closed\negress_policy=none\nallow lan -> web tcp 80\nallow * -> lan udp 53\n"
 	if out := u.runs("weft policy suggest shop 2>/dev/null | grep -v '^#'"); strings.TrimSpace(out) != strings.TrimSpace(onlyClient) {
 		t.Errorf("the suggestion has more than the client's connection:\n%s", out)
 	}

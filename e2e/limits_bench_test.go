@@ -61,6 +61,21 @@ var limitedBenchmarks = []struct {
 	{"policy", BenchmarkPolicyChange, []limit.Limit{
 		limit.AtMost(1, "a change of a policy on three hosts, slowest of ten, s"),
 	}},
+	{"policy-cost", BenchmarkPolicyCost, []limit.Limit{
+		limit.AtMost(1.5, "processor time: removing 4 networks with lan and internet, against policy=closed"),
+		limit.AtMost(1.5, "processor time: removing 40 networks with lan and internet, against policy=closed"),
+		limit.AtMost(1.5, "processor time: stopping 40 services, lan and internet, against no policy"),
+		limit.AtMost(1.5, "processor time: stopping 40 services, single ports, against no policy"),
+		limit.AtMost(1.5, "processor time: stopping 40 services, whole protocols, against no policy"),
+		limit.AtMost(1.5, "processor time: stopping 40 services, a range from lan, against no policy"),
+		limit.AtMost(1.5, "processor time: stopping 40 services, a range between all, against no policy"),
+		limit.AtMost(1.5, "processor time: stopping 40 services, subnets, against no policy"),
+		limit.AtMost(3, "processor time: policy set --dry-run with 2,000 rules of 16 by 16 groups, s"),
+	}},
+	{"beside-policy", BenchmarkBesidePolicy, []limit.Limit{
+		limit.AtMost(40, "sets on a host with a bridge, a port and a LAN"),
+		limit.AtMost(1.25, "processor time: published port, persistent connection, a policy on another network"),
+	}},
 	{"commands", commandsWithLimits, []limit.Limit{
 		limit.AtMost(1.2, "processor time: weft ps, against docker ps"),
 		limit.AtMost(5, "processor time: network update, against docker restart"),

@@ -29,9 +29,9 @@ func zones(p Policy) []zone {
 	byKind := p.TellsLANFromInternet()
 	nets := slices.Concat(everywhere, named)
 	if byKind {
-		nets = slices.Concat(nets, privateNets, p.OnLink)
+		nets = slices.Concat(nets, datapath.LANNets, p.OnLink)
 	}
-	nets = withNAT64(nets)
+	nets = datapath.WithNAT64(nets)
 	slices.SortFunc(nets, netip.Prefix.Compare)
 	nets = slices.Compact(nets)
 	sets := map[string]*netipx.IPSetBuilder{}
@@ -62,8 +62,8 @@ func zones(p Policy) []zone {
 // smallest first, followed by "lan", "on-link" or "wan" if the rules distinguish these, or else by "any".
 func zoneName(n netip.Prefix, named, onLink []netip.Prefix, byKind bool) string {
 	behind := n // behind is the embedded IPv4 subnet if n is a NAT64 prefix, and n itself otherwise
-	if nat64.Overlaps(n) && n.Bits() >= nat64.Bits() {
-		behind = netip.PrefixFrom(Behind(n.Addr()), n.Bits()-nat64.Bits())
+	if datapath.NAT64.Overlaps(n) && n.Bits() >= datapath.NAT64.Bits() {
+		behind = netip.PrefixFrom(Behind(n.Addr()), n.Bits()-datapath.NAT64.Bits())
 	}
 	within := func(n netip.Prefix) func(netip.Prefix) bool {
 		return func(p netip.Prefix) bool { return p.Bits() <= n.Bits() && p.Contains(n.Addr()) }
@@ -78,7 +78,7 @@ func zoneName(n netip.Prefix, named, onLink []netip.Prefix, byKind bool) string 
 	switch {
 	case !byKind:
 		around = append(around, "any")
-	case slices.ContainsFunc(privateNets, within(behind)):
+	case slices.ContainsFunc(datapath.LANNets, within(behind)):
 		around = append(around, "lan")
 	case slices.ContainsFunc(onLink, within(n)):
 		around = append(around, "on-link")

@@ -17,9 +17,13 @@ import (
 const (
 	lookUpMember = iota
 	lookUpZone
+	lookUpLeavingZone
 	lookUpDefaultZone
 	lookUpPort
-	lookUpRange
+	lookUp16Ports
+	lookUp256Ports
+	lookUp4096Ports
+	lookUpProtocol
 	lookUpAllPorts
 	lookUpDefault
 	lookups
@@ -53,7 +57,7 @@ func setsOf(elements map[datapath.Element]bool) sets {
 	s := sets{elements: elements, rules: map[datapath.Class][]datapath.Element{}}
 	for e := range elements {
 		switch {
-		case e.Set == datapath.SetMember || e.Set == datapath.SetOutside || e.Set == datapath.SetOutsideDefault:
+		case e.Set == datapath.SetMember || datapath.BridgeZones.Has(e.Set):
 			s.classes = append(s.classes, e)
 		case e.Net == containerAddr:
 			s.rules[e.Class] = append(s.rules[e.Class], e)
@@ -79,7 +83,8 @@ func passes(p packet, seen [lookups]sets) bool {
 		class = cmp.Or(
 			seen[lookUpMember].classIn(datapath.SetMember, p.peer),
 			seen[lookUpZone].classIn(datapath.SetOutside, p.peer),
-			seen[lookUpDefaultZone].classIn(datapath.SetOutsideDefault, p.peer),
+			seen[lookUpLeavingZone].classIn(datapath.SetOutsideLeaving, p.peer),
+			seen[lookUpDefaultZone].classIn(defaultSetOf(p.peer), p.peer),
 		)
 	}
 	if p.peer == unadvertisedAddr && !p.into && !passesInClass(p, datapath.ClassUnadvertised, seen) {
@@ -93,7 +98,7 @@ func passesInClass(p packet, class datapath.Class, seen [lookups]sets) bool {
 	if p.into {
 		rules, shut = datapath.SetInto, datapath.Element{Set: datapath.SetShutIn, Net: containerAddr}
 	}
-	for _, lookup := range []int{lookUpPort, lookUpRange, lookUpAllPorts} {
+	for lookup := lookUpPort; lookup <= lookUpAllPorts; lookup++ {
 		for _, e := range seen[lookup].rules[class] {
 			covers := e.Proto == 0 || e.Proto == p.proto && e.Port <= p.port && p.port <= e.Port+e.More
 			if e.Set == rules && lookupOf(e) == lookup && covers {
@@ -105,14 +110,10 @@ func passesInClass(p packet, class datapath.Class, seen [lookups]sets) bool {
 }
 
 func lookupOf(e datapath.Element) int {
-	switch {
-	case e.Proto == 0:
+	if e.Proto == 0 {
 		return lookUpAllPorts
-	case e.More > 0:
-		return lookUpRange
-	default:
-		return lookUpPort
 	}
+	return lookUpPort + slices.Index(datapath.PortBlocks, e.More)
 }
 
 // atRest returns what a packet sees while nothing changes.
@@ -134,14 +135,10 @@ func views(before, after sets) (list [][lookups]sets) {
 				seen[lookup] = after
 			}
 		}
-		list = append(list, seen)
-		late := seen
-		late[lookUpRange] = before
-		early := seen
-		early[lookUpRange] = after
-		allEarly := early
-		allEarly[lookUpZone] = after
-		list = append(list, late, early, allEarly)
+		early, late := seen, seen
+		early[lookUpZone], early[lookUpLeavingZone] = after, after
+		late[lookUpZone], late[lookUpLeavingZone] = before, before
+		list = append(list, seen, early, late)
 	}
 	return list
 }
@@ -156,8 +153,6 @@ func zoneGap(step datapath.Step, after sets) [lookups]sets {
 	}
 	return setsOf(elements).atRest()
 }
-
-func isDefaultZone(e datapath.Element) bool { return e.Set == datapath.SetOutsideDefault }
 
 // apply commits a step, and fails where the kernel would refuse it.
 func (s sets) apply(t *testing.T, step datapath.Step) sets {
@@ -206,7 +201,7 @@ func packetsOfChange() (list []packet) {
 	for _, peer := range peers {
 		for _, into := range []bool{true, false} {
 			list = append(list, packet{peer, into, datapath.UDP, 80}, packet{peer, into, ICMP, 0})
-			for _, port := range []uint16{0, 22, 79, 80, 81, 91} {
+			for _, port := range []uint16{0, 22, 79, 80, 81, 91, 300} {
 				list = append(list, packet{peer, into, datapath.TCP, port})
 			}
 		}
@@ -255,10 +250,6 @@ func checkRoutedChange(t *testing.T, from, to Policy, subnets []netip.Prefix) (l
 	}
 	for _, interrupted := range follow(oldSets) {
 		follow(interrupted) // as repair does after a crash
-	}
-
-	if slices.ContainsFunc(slices.Concat(oldSets.classes, newSets.classes), isDefaultZone) {
-		gaps = nil // Such a network can get no guard; see the book.
 	}
 
 	for _, p := range packetsOfChange() {
@@ -312,7 +303,7 @@ func TestPolicyChangeKeepsAllowedPortOfUnadvertisedAddressOpen(t *testing.T) {
 	}
 }
 
-// On Linux 7.3, ranges and zones change before the other elements of the same transaction.
+// On Linux 7.3, zones change before the other elements of the same transaction.
 func TestPolicyChangePassesNothingForbiddenIfIntervalSetsChangeFirst(t *testing.T) {
 	for _, c := range []struct{ name, from string }{
 		{"a denied range within a rule", "policy=closed\nallow host -> a\ndeny host -> a tcp 80-90"},
@@ -322,16 +313,12 @@ func TestPolicyChangePassesNothingForbiddenIfIntervalSetsChangeFirst(t *testing.
 	}
 }
 
-// A long list of subnets makes all other addresses the default zone, which a packet looks up after the listed ones.
 func TestChangeToOrFromLongListPassesNothingThatBothPoliciesForbid(t *testing.T) {
 	long := "deny a -> 8.8.8.8"
 	for i := range 20 {
 		long += fmt.Sprintf(",%d.1.2.3", 11+8*i)
 	}
 	withDefault, listed := mustParse(t, long), mustParse(t, "deny a -> internet")
-	if !slices.ContainsFunc(NewTable(withDefault, Place{Bridge: "br"}).Network(), isDefaultZone) {
-		t.Fatal("the list is too short for a default zone")
-	}
 	checkChange(t, withDefault, listed)
 	checkChange(t, listed, withDefault)
 
@@ -341,8 +328,8 @@ func TestChangeToOrFromLongListPassesNothingThatBothPoliciesForbid(t *testing.T)
 }
 
 // On an existing bridge, each container's port has its own zones. Before Linux 6.17, a frame finds none of them during
-// the commit that replaces them, so the port needs a default zone meanwhile, whose class it denies.
-func TestLANIsClosedWhileZonesOfBridgePortAreReplaced(t *testing.T) {
+// the commit that replaces them, so they must be in another set meanwhile.
+func TestZonesOfBridgePortKeepTheirClassesWhileTheyAreReplaced(t *testing.T) {
 	here := containersOfChange()[:1]
 	elementsOf := func(text string) []datapath.Element {
 		return NewTable(mustParse(t, text), Place{Bridge: "br", LAN: true}).With(here, nil).Elements(here)
@@ -353,15 +340,9 @@ func TestLANIsClosedWhileZonesOfBridgePortAreReplaced(t *testing.T) {
 	for _, e := range before {
 		elements[e] = true
 	}
-	closes := func(s sets, zone datapath.Element) bool {
-		for e := range s.elements {
-			if e.Set == datapath.SetFrameZoneDefault && e.Link == zone.Link && e.Net.Contains(zone.Net.Addr()) {
-				into := datapath.Element{Set: datapath.SetFrameInto, Link: e.Link, Class: e.Class, Deny: true}
-				outOf := datapath.Element{Set: datapath.SetFrameOutOf, Link: e.Link, Class: e.Class, Deny: true}
-				return s.elements[into] && s.elements[outOf]
-			}
-		}
-		return false
+	keeps := func(s sets, zone datapath.Element) bool {
+		zone.Set = datapath.SetFrameZoneLeaving
+		return s.elements[zone]
 	}
 
 	current := setsOf(elements)
@@ -373,8 +354,8 @@ func TestLANIsClosedWhileZonesOfBridgePortAreReplaced(t *testing.T) {
 				continue
 			}
 			replaced++
-			if !closes(current, e) || !closes(next, e) {
-				t.Errorf("no default zone closes the port while this is replaced: %v", e)
+			if !keeps(current, e) || !keeps(next, e) {
+				t.Errorf("this has no class while it is replaced: %v", e)
 			}
 		}
 		current = next

@@ -156,7 +156,7 @@ func (t *Table) Network() []datapath.Element {
 		return nil
 	}
 	out := []datapath.Element{{Set: datapath.SetPoliced, Link: t.place.Bridge}}
-	out = append(out, t.zoneElements(t.place.Bridge, datapath.SetOutside, datapath.SetOutsideDefault)...)
+	out = append(out, t.zoneElements(t.place.Bridge, datapath.BridgeZones)...)
 	if t.place.Twin && t.place.Tunnel != "" {
 		out = append(out, datapath.Element{Set: datapath.SetFrameTwins, Link: t.place.Tunnel})
 	}
@@ -209,7 +209,7 @@ func (t *Table) Container(c Container) []datapath.Element {
 		out = append(out, datapath.Element{Set: datapath.SetMemberAlias, Link: t.place.Bridge, Net: netip.PrefixFrom(a, a.BitLen()), Class: class})
 	}
 	if t.place.LAN {
-		out = append(out, t.zoneElements(port, datapath.SetFrameZone, datapath.SetFrameZoneDefault)...)
+		out = append(out, t.zoneElements(port, datapath.PortZones)...)
 	}
 	return out
 }
@@ -333,7 +333,7 @@ func (p Policy) passageBetween(from, to Party) passage {
 }
 
 // between returns the elements for packets from one party to another. The kernel applies the most specific match: a
-// single port, then a range, then all packets, then the default.
+// single port, then a block of ports, then all packets, then the default.
 func (p Policy) between(from, to Party) []datapath.Element {
 	first := p.passageBetween(from, to)
 	second, named := first, slices.Concat(first.allow.ports, first.deny.ports)
@@ -367,7 +367,7 @@ func (p Policy) between(from, to Party) []datapath.Element {
 				continue
 			}
 			e := datapath.Element{Proto: proto, Port: uint16(low), More: uint16(at[i+1] - 1 - low), Deny: !allowed}
-			out = append(out, e)
+			out = append(out, e.InPortBlocks()...)
 			if proto == ICMP {
 				e.Proto = ICMPv6
 				out = append(out, e)

@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"testing"
+
+	"go4.org/netipx"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/testutil/tiertest"
@@ -82,7 +85,7 @@ func classOf(m *Table, p Party) datapath.Class {
 	}
 	var found, byDefault datapath.Class
 	for _, e := range m.Network() {
-		if e.Set == datapath.SetOutsideDefault && e.Net.Contains(p.Addr) {
+		if e.Set == defaultSetOf(p.Addr) && e.Net.Contains(p.Addr) {
 			byDefault = e.Class
 		}
 		if e.Set == datapath.SetOutside && e.Net.Contains(p.Addr) {
@@ -93,6 +96,16 @@ func classOf(m *Table, p Party) datapath.Class {
 		}
 	}
 	return cmp.Or(found, byDefault)
+}
+
+var lanRanges = datapath.LANRanges()
+
+// defaultSetOf returns the set that has the class of an address which is not listed.
+func defaultSetOf(a netip.Addr) datapath.Set {
+	if slices.ContainsFunc(lanRanges, func(r netipx.IPRange) bool { return r.Contains(a) }) {
+		return datapath.SetOutsideLAN
+	}
+	return datapath.SetOutsideDefault
 }
 
 // allows evaluates the elements as the kernel's rules do.

@@ -42,15 +42,24 @@ func (p Policy) checkSize() error {
 		}
 		return n
 	}
+	ofAll, ofGroup := 0, map[string]int{} // the combinations that each container has, and those that a group adds
+	count := func(side []Peer, combinations int) {
+		if slices.ContainsFunc(side, func(x Peer) bool { return x.covers(Party{Member: true}) }) {
+			ofAll += combinations
+			return
+		}
+		for _, x := range side {
+			if x.Kind == KindGroup {
+				ofGroup[x.Group] += combinations
+			}
+		}
+	}
+	for _, r := range rules {
+		count(r.To, others(r.From)*max(1, len(r.Ports)))
+		count(r.From, others(r.To)*max(1, len(r.Ports)))
+	}
 	for _, g := range append(groups, "") {
-		c, n := Party{Member: true, Groups: split(g)}, 0
-		for _, r := range concerning(rules, c, Rule.receivers) {
-			n += others(r.From) * max(1, len(r.Ports))
-		}
-		for _, r := range concerning(rules, c, Rule.senders) {
-			n += others(r.To) * max(1, len(r.Ports))
-		}
-		if n > maxElements {
+		if n := ofAll + ofGroup[g]; n > maxElements {
 			return fmt.Errorf("the rules give one container %d combinations of a group or subnet with a port; "+
 				"use at most %d, with fewer groups, or ranges of ports", n, maxElements)
 		}

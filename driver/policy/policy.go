@@ -232,12 +232,13 @@ func (p Peer) covers(x Party) bool {
 }
 
 // Groups returns the groups that the rules name, sorted.
-func (p Policy) Groups() (list []string) {
+func (p Policy) Groups() []string {
+	var names []string
 	for _, x := range p.peers(KindGroup) {
-		list = append(list, x.Group)
+		names = append(names, x.Group)
 	}
-	slices.Sort(list)
-	return slices.Compact(list)
+	slices.Sort(names)
+	return names
 }
 
 // Subnets returns the subnets that the rules name, sorted.
@@ -249,10 +250,18 @@ func (p Policy) Subnets() (list []netip.Prefix) {
 	return slices.Compact(list)
 }
 
-// peers returns the Peers of the given kinds from the sources and destinations of all rules.
+// peers returns the Peers of the given kinds from the sources and destinations of all rules, each once.
 func (p Policy) peers(kinds ...Kind) (list []Peer) {
+	seen := map[Peer]bool{}
 	for _, r := range slices.Concat(p.Allow, p.Deny) {
-		list = append(list, slices.Concat(r.From, r.To)...)
+		for _, side := range [][]Peer{r.From, r.To} {
+			for _, x := range side {
+				if slices.Contains(kinds, x.Kind) && !seen[x] {
+					seen[x] = true
+					list = append(list, x)
+				}
+			}
+		}
 	}
-	return slices.DeleteFunc(list, func(x Peer) bool { return !slices.Contains(kinds, x.Kind) })
+	return list
 }

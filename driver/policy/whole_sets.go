@@ -29,7 +29,7 @@ func (p Policy) EveryMember() []Party {
 // decision can change.
 func (p Policy) EveryAddress(subnet netip.Prefix) []Party {
 	addrs := []netip.Addr{subnet.Masked().Addr()}
-	for _, n := range slices.Concat(privateNets, p.Subnets()) {
+	for _, n := range slices.Concat(datapath.LANNets, p.Subnets()) {
 		addrs = append(addrs, n.Addr(), netipx.PrefixLastIP(n).Next())
 	}
 	slices.SortFunc(addrs, netip.Addr.Compare)

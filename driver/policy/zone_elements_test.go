@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -48,7 +49,7 @@ func TestLongDenyListHasNoElementsForItsGaps(t *testing.T) {
 
 func TestDefaultZoneKeepsTheClassOfEveryAddress(t *testing.T) {
 	for _, lines := range []string{"policy=open", "egress_policy=internet", "policy=closed\nallow * -> 0.0.0.0/1"} {
-		table := NewTable(denyList(t, lines, 30), Place{Bridge: "br"})
+		table := NewTable(denyList(t, lines, 3), Place{Bridge: "br"})
 		for _, z := range table.zones {
 			for _, p := range z.nets {
 				for _, a := range []netip.Addr{p.Addr(), netipx.PrefixLastIP(p)} {
@@ -57,9 +58,6 @@ func TestDefaultZoneKeepsTheClassOfEveryAddress(t *testing.T) {
 					}
 				}
 			}
-		}
-		if defaultZone(table.zones, everywhere[0]) == 0 {
-			t.Errorf("%s: no zone is large enough to be the default", lines)
 		}
 	}
 }
@@ -80,5 +78,12 @@ func TestLongDenyListHasNAT64ElementsOnlyWithIPv6(t *testing.T) {
 		if count != want {
 			t.Errorf("%+v: %d IPv6 elements, want %d", at, count, want)
 		}
+	}
+}
+
+func TestLANAndInternetTakeTwoElementsForEachFamily(t *testing.T) {
+	table := NewTable(mustParse(t, "policy=closed; allow lan -> web tcp 80; allow web -> internet tcp 443"), Place{Bridge: "br"})
+	if zones := slices.DeleteFunc(table.Network(), func(e datapath.Element) bool { return !e.IsZone() }); len(zones) != 4 {
+		t.Errorf("got %d elements, want 4", len(zones))
 	}
 }

@@ -183,7 +183,8 @@ func (e Element) Key() Element {
 		e.To, e.ToPort = netip.Addr{}, 0
 	case SetDirectPort, SetPriority:
 		e.ToPort = 0
-	case SetMember, SetMemberAlias, SetRoutedMember, SetOutside, SetOutsideDefault, SetFramePort, SetFrameRemote, SetFrameZone, SetFrameZoneDefault:
+	case SetMember, SetMemberAlias, SetRoutedMember, SetFramePort, SetFrameRemote,
+		SetOutside, SetOutsideLeaving, SetOutsideLAN, SetOutsideDefault, SetFrameZone, SetFrameZoneLeaving, SetFrameZoneLAN, SetFrameZoneDefault:
 		e.Class = 0
 	case SetInto, SetOutOf, SetFrameInto, SetFrameOutOf, SetPortRuleClients, SetPortRuleDefault, SetPortRuleHost:
 		e.Deny = false

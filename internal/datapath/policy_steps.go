@@ -1,7 +1,6 @@
 package datapath
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
 )
@@ -21,13 +20,14 @@ type Step struct{ Add, Remove []Element }
 // The steps of a change, in their order. Specific elements come before general ones and go after them, as routes do, so
 // that a lookup always finds the verdict of the old policy or of the new one.
 const (
-	stepPorts    = iota // add the elements for single ports
-	stepRanges          // add the elements for ranges of ports
-	stepAllPorts        // add the elements for all ports
-	stepDefaults        // close the containers' defaults, and add default zones
-	stepClasses         // move peers to their new classes
-	stepCleanUp         // open defaults, and remove the old elements for all ports
-	stepOldPorts        // remove the old elements for single ports and ranges
+	stepPorts        = iota // add the elements for single ports and blocks of ports
+	stepAllPorts            // add the elements for all ports
+	stepDefaults            // close the containers' defaults, and add the leaving zones, and the zones of a first policy
+	stepClasses             // move containers and listed subnets to their new classes
+	stepDefaultZones        // move the addresses that are not listed
+	stepLeaving             // move the addresses that are no longer listed
+	stepCleanUp             // open defaults, and remove the old elements for all ports
+	stepOldPorts            // remove the old elements for single ports and blocks of ports
 	stepCount
 )
 
@@ -97,33 +97,22 @@ func orderedSteps(before, after []Element) []Step {
 	add, remove := notIn(after, had), notIn(before, setOf(after))
 	classes := membership{before: classesOf(before), after: classesOf(after), changes: changedClasses(before, add, remove)}
 
-	hadDefaultZone := map[Element]bool{} // by key
-	for _, e := range remove {
-		if e.isDefaultZone() {
-			hadDefaultZone[e.Key()] = true
+	hadZones := map[string]bool{} // by link
+	for _, e := range before {
+		if e.IsZone() {
+			hadZones[e.Link] = true
 		}
 	}
 
 	steps := make([]Step, stepCount)
 	addedAt := make(map[Element]int, len(add)) // by key
-	newRanges := map[Element][]Element{}       // by portsKey
 	for _, e := range add {
 		at := classes.stepToAdd(e)
-		if e.isDefaultZone() && !hadDefaultZone[e.Key()] { // It must be there before the zones that it stands for go.
+		if e.IsZone() && !hadZones[e.Link] { // They must be complete when the containers come under the policy.
 			at = stepDefaults
 		}
 		steps[at].Add = append(steps[at].Add, e)
 		addedAt[e.Key()] = at
-		if at == stepRanges && e.More > 0 {
-			newRanges[e.portsKey()] = append(newRanges[e.portsKey()], e)
-		}
-	}
-	// decidedFirst reports whether the first step leaves an element for a single port, with either verdict.
-	decidedFirst := func(port Element) bool {
-		opposite := port
-		opposite.Deny = !port.Deny
-		at, added := addedAt[port.Key()]
-		return had[port] || had[opposite] || added && at == stepPorts
 	}
 	for _, e := range remove {
 		at := classes.stepToRemove(e)
@@ -131,22 +120,11 @@ func orderedSteps(before, after []Element) []Step {
 		if replacedAt, replaced := addedAt[e.Key()]; replaced {
 			at = min(at, replacedAt)
 		}
-		// Nor does it take overlapping ranges. Temporary elements keep the rest of the old range until its turn.
-		if others := newRanges[e.portsKey()]; at > stepRanges && e.More > 0 && slices.ContainsFunc(others, e.portsOverlap) {
-			for _, rest := range e.portsOutside(others) {
-				if rest.More == 0 && decidedFirst(rest) {
-					continue
-				}
-				steps[rest.stepOfPorts()].Add = append(steps[rest.stepOfPorts()].Add, rest)
-				steps[at].Remove = append(steps[at].Remove, rest)
-			}
-			at = stepRanges
-		}
 		steps[at].Remove = append(steps[at].Remove, e)
 	}
-	guard := zoneGuard(before, after, remove)
-	steps[stepAllPorts].Add = append(steps[stepAllPorts].Add, guard...)
-	steps[stepCleanUp].Remove = append(steps[stepCleanUp].Remove, guard...)
+	leaving := leavingZones(remove)
+	steps[stepDefaults].Add = append(steps[stepDefaults].Add, leaving...)
+	steps[stepLeaving].Remove = append(steps[stepLeaving].Remove, leaving...)
 	return slices.DeleteFunc(steps, func(s Step) bool { return len(s.Add)+len(s.Remove) == 0 })
 }
 
@@ -189,7 +167,7 @@ func changedClasses(before, add, remove []Element) map[Class]bool {
 		if e.classifies() {
 			classes[e.Class] = true
 		}
-		zonesChange = zonesChange || e.isListedZone()
+		zonesChange = zonesChange || e.isListedZone() || e.isLeavingZone()
 	}
 	for _, e := range before {
 		if zonesChange && e.isDefaultZone() { // It has all addresses that are not listed.
@@ -203,6 +181,8 @@ func (m membership) stepToAdd(e Element) int {
 	switch {
 	case e.Set == SetShutIn || e.Set == SetFrameShutIn:
 		return stepDefaults
+	case e.isDefaultZone():
+		return stepDefaultZones
 	case !e.decidesForClass():
 		return stepClasses
 	case m.inTransition(e.Class):
@@ -212,7 +192,7 @@ func (m membership) stepToAdd(e Element) int {
 	case e.Proto == 0:
 		return stepAllPorts
 	default:
-		return e.stepOfPorts()
+		return stepPorts
 	}
 }
 
@@ -220,6 +200,8 @@ func (m membership) stepToRemove(e Element) int {
 	switch {
 	case e.Set == SetShutIn || e.Set == SetFrameShutIn || e.isDefaultZone():
 		return stepCleanUp
+	case e.isLeavingZone():
+		return stepLeaving
 	case !e.decidesForClass():
 		return stepClasses
 	case m.inTransition(e.Class):
@@ -237,22 +219,10 @@ func (m membership) inTransition(c Class) bool { return m.changes[c] || !m.befor
 // stepAroundMove returns the step for a change in a class that peers join or leave. No peer may get what a policy allows
 // only to others. So the class changes while it is empty, or else closes before the peers move, and opens afterwards.
 func (m membership) stepAroundMove(e Element, closes bool) int {
-	switch {
-	case !m.before[e.Class]:
-		return stepRanges // any step before the move would do
-	case m.after[e.Class] && closes:
-		return e.stepOfPorts()
-	default:
-		return stepCleanUp
+	if !m.before[e.Class] || m.after[e.Class] && closes {
+		return stepPorts // any step before the move would do
 	}
-}
-
-// stepOfPorts returns stepRanges for a range of ports, and otherwise stepPorts.
-func (e Element) stepOfPorts() int {
-	if e.More > 0 {
-		return stepRanges
-	}
-	return stepPorts
+	return stepCleanUp
 }
 
 // classifies reports whether the element gives peers their class.
@@ -269,36 +239,3 @@ func (e Element) decidesForClass() bool {
 }
 
 func (e Element) denies() bool { return e.Deny || e.Set == SetShutOut || e.Set == SetFrameShutOut }
-
-// portsKey returns what the elements have in common whose ports can overlap.
-func (e Element) portsKey() Element {
-	e.Port, e.More, e.Deny = 0, 0, false
-	return e
-}
-
-func (e Element) portsOverlap(o Element) bool {
-	return e.Port <= o.Port+o.More && o.Port <= e.Port+e.More
-}
-
-// portsOutside returns elements for those ports of e that none of the others has.
-func (e Element) portsOutside(others []Element) (rest []Element) {
-	next, last := int(e.Port), int(e.Port)+int(e.More)
-	keep := func(from, to int) {
-		if from <= to {
-			part := e
-			part.Port, part.More = uint16(from), uint16(to-from)
-			rest = append(rest, part)
-		}
-	}
-	byPort := func(a, b Element) int { return cmp.Compare(a.Port, b.Port) }
-	for _, o := range slices.SortedFunc(slices.Values(others), byPort) {
-		from, to := int(o.Port), int(o.Port)+int(o.More)
-		if to < next || from > last {
-			continue
-		}
-		keep(next, from-1)
-		next = to + 1
-	}
-	keep(next, last)
-	return rest
-}

@@ -1,6 +1,9 @@
 package datapath
 
-import "fmt"
+import (
+	"fmt"
+	"math"
+)
 
 // The sets that enforce policies, with the fields of Element that they use. Each rule element concerns one
 // container: it allows or denies traffic from or to a class.
@@ -14,8 +17,11 @@ const (
 	SetShutIn  Set = "shut_in"     // Net is a container's address to which only SetInto allows traffic
 	SetShutOut Set = "shut_out"    // the container address Net reaches Class only if SetOutOf allows it
 
-	// SetOutsideDefault has Link, Net (0.0.0.0/0 or ::/0, for the family) and Class: the class of the external
-	// addresses that SetOutside lacks for the bridge.
+	// SetOutsideLeaving has the subnets that a change removes from SetOutside, with their old classes, until it has ended.
+	SetOutsideLeaving Set = "zone_leaving"
+	// SetOutsideLAN and SetOutsideDefault have Link, Net (0.0.0.0/0 or ::/0, for the family) and Class: the class of the
+	// external addresses that SetOutside lacks for the bridge. The first is for those in LANRanges, the second for all others.
+	SetOutsideLAN     Set = "zone_lan"
 	SetOutsideDefault Set = "zone_default"
 	// SetRoutedMember has Link (the bridge of a routed network), Net (a container's address on another host) and Class.
 	SetRoutedMember Set = "routed_member"
@@ -38,7 +44,9 @@ const (
 	SetFrameShutIn  Set = "frame_shut_in"     // Link is a container's bridge port to which only SetFrameInto allows traffic
 	SetFrameShutOut Set = "frame_shut_out"    // the container at the bridge port Link reaches Class only if SetFrameOutOf allows it
 
-	// SetFrameZoneDefault has the class of the LAN addresses that SetFrameZone lacks for a container's port.
+	// These are to SetFrameZone and a container's port what the sets with the same endings are to SetOutside and a bridge.
+	SetFrameZoneLeaving Set = "frame_zone_leaving"
+	SetFrameZoneLAN     Set = "frame_zone_lan"
 	SetFrameZoneDefault Set = "frame_zone_default"
 	// SetFrameTwins (Link) has the bridge ports, including the tunnel, of overlapping networks: their addresses are in
 	// use on another bridge too.
@@ -48,16 +56,34 @@ const (
 // Policed reports whether the set belongs to policies.
 func (s Set) Policed() bool {
 	switch s {
-	case SetPoliced, SetMember, SetMemberAlias, SetRoutedMember, SetOutside, SetOutsideDefault, SetInto, SetOutOf, SetShutIn, SetShutOut,
-		SetNoGatewayDNS:
+	case SetPoliced, SetMember, SetMemberAlias, SetRoutedMember, SetInto, SetOutOf, SetShutIn, SetShutOut, SetNoGatewayDNS:
 		return true
 	default:
-		return s.framePoliced()
+		return s.framePoliced() || BridgeZones.Has(s)
 	}
 }
 
 // Policed reports whether the element belongs to a policy.
 func (e Element) Policed() bool { return e.Set.Policed() }
+
+// PortBlocks has the values of More that the elements of policy rules can have, from the most specific. Port is a multiple
+// of More+1. Each size has a hash table of its own. An interval set would take any range, but the kernel's time to delete
+// from one grows with its size, and a rule between all groups has an element for each pair.
+var PortBlocks = []uint16{0, 0xf, 0xff, 0xfff, math.MaxUint16}
+
+// InPortBlocks divides the ports of an element into the fewest PortBlocks.
+func (e Element) InPortBlocks() (blocks []Element) {
+	for next, last := int(e.Port), int(e.Port)+int(e.More); next <= last; next += int(e.More) + 1 {
+		e.Port = uint16(next)
+		for _, more := range PortBlocks {
+			if e.Port&more == 0 && next+int(more) <= last {
+				e.More = more
+			}
+		}
+		blocks = append(blocks, e)
+	}
+	return blocks
+}
 
 // HasPortRules reports whether the set applies a policy to a container's address on another network.
 func (s Set) HasPortRules() bool {
@@ -66,10 +92,10 @@ func (s Set) HasPortRules() bool {
 
 func (s Set) framePoliced() bool {
 	switch s {
-	case SetFramePort, SetFrameRemote, SetFrameZone, SetFrameZoneDefault, SetFrameInto, SetFrameOutOf, SetFrameShutIn, SetFrameShutOut, SetFrameTwins:
+	case SetFramePort, SetFrameRemote, SetFrameInto, SetFrameOutOf, SetFrameShutIn, SetFrameShutOut, SetFrameTwins:
 		return true
 	default:
-		return false
+		return PortZones.Has(s)
 	}
 }
 

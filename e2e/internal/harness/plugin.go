@@ -173,6 +173,9 @@ func (e *Engine) AsUser(args ...string) (string, error) {
 	return Output(e.userCommand(e.Socket(), args...))
 }
 
+// UserCommand returns the command that AsUser would run.
+func (e *Engine) UserCommand(args ...string) *exec.Cmd { return e.userCommand(e.Socket(), args...) }
+
 func (e *Engine) userCommand(dockerSocket string, args ...string) *exec.Cmd {
 	apart := []string{"-t", e.PID(), "-n", "-u", "-p", "--", Suite.Probe, "apart"}
 	c := exec.Command("nsenter", append(apart, args...)...)

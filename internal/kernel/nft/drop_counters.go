@@ -43,6 +43,9 @@ func (f *Firewall) Refused(ctx context.Context) (map[string]map[string]uint64, e
 
 // filledSetLocked returns the entries of a set that the rules fill themselves.
 func (f *Firewall) filledSetLocked(ctx context.Context, d ruleset.Set) ([]nftables.SetElement, error) {
+	if !f.sets[d.Name()] {
+		return nil, nil
+	}
 	if err := f.dialLocked(); err != nil {
 		return nil, err
 	}

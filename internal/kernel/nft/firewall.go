@@ -20,13 +20,7 @@ import (
 )
 
 const (
-	// nftBuffer is the size of the socket's buffers. With the default size, the kernel applies a transaction of some
-	// hundred messages and then has no room for the replies (ENOBUFS), or rejects it (EMSGSIZE).
-	// Upstream: Linux commit 07100f3ba5d7: net/netlink/af_netlink.c, netlink_attachskb, netlink_sendmsg.
-	nftBuffer = 16 << 20
-	// nftTimeout limits one transaction, or the reading of one chain or set. The library waits for one reply per
-	// message, but the kernel sends fewer if it abandons the batch, as when it runs out of memory.
-	// Upstream: Linux 6.1.195: net/netfilter/nfnetlink.c, nfnetlink_rcv_batch.
+	// nftTimeout limits one transaction, or the reading of one chain or set.
 	nftTimeout = 10 * time.Second
 	// nftChunk is the number of elements per message. A list of elements is one netlink
 	// attribute, which is limited to 64 KiB.
@@ -56,6 +50,8 @@ type Firewall struct {
 	// are valid only while intact is set.
 	usage     ruleset.Usage
 	installed ruleset.Features
+	// sets has the names of the sets that are in the kernel. It is valid only while intact is set.
+	sets map[string]bool
 	// fresh has the elements that Owned has read so far. It is nil if no read is in progress, or if the read is
 	// obsolete.
 	fresh map[datapath.Element]bool
@@ -93,7 +89,7 @@ func NewFirewall(log logrus.FieldLogger, table string, restored func([]datapath.
 	if err != nil {
 		return nil, fmt.Errorf("nft tables %s: %w", table, err)
 	}
-	f := &Firewall{log: log, rs: rs, ns: ns, restored: restored, have: map[datapath.Element]bool{}}
+	f := &Firewall{log: log, rs: rs, ns: ns, restored: restored, have: map[datapath.Element]bool{}, sets: map[string]bool{}}
 	if err := f.start(); err != nil {
 		f.Close()
 		return nil, fmt.Errorf("nft tables %s: %w", table, err)
@@ -124,7 +120,7 @@ func (f *Firewall) dialLocked() error {
 	conn, err := nftables.New(nftables.AsLasting(), nftables.WithNetNSFd(f.ns.fd()),
 		nftables.WithSockOptions(func(c *netlink.Conn) error {
 			f.sock = c
-			return errors.Join(c.SetReadBuffer(nftBuffer), c.SetWriteBuffer(nftBuffer))
+			return prepareSocket(c)
 		}))
 	if err != nil {
 		return fmt.Errorf("open netfilter socket: %w", err)
@@ -209,6 +205,9 @@ func (f *Firewall) Owned(ctx context.Context) ([]datapath.Element, error) {
 	}
 	if err == nil && exists && !f.intact && f.trustsCacheLocked() {
 		err = f.rebuildUnusedLocked(ctx)
+	}
+	if err == nil && f.intact {
+		err = f.dropExpiredRecordingsLocked(ctx)
 	}
 	if err != nil {
 		f.closeSocketLocked()

@@ -49,8 +49,8 @@ func TestIntervalsAreDeletedInTheKernelsOrder(t *testing.T) {
 func TestUpgradeDropsSubnetsReplacedByDefaultClass(t *testing.T) {
 	old, ns := newFirewall(t)
 	long, frames := zonesOf(datapath.SetOutside, "wfa", 5), zonesOf(datapath.SetFrameZone, "p1", 5)
-	others := append(zonesOf(datapath.SetOutside, "wfb", 2),
-		datapath.Element{Set: datapath.SetOutside, Link: "wfa", Net: netip.MustParsePrefix("::/0"), Class: 2})
+	long = append(long, datapath.Element{Set: datapath.SetOutside, Link: "wfa", Net: netip.MustParsePrefix("::/0"), Class: 2})
+	others := zonesOf(datapath.SetOutside, "wfb", 2)
 	mustAdd(t, old, slices.Concat(long, frames, others)...)
 	ns.Exec("nft", "add chain inet weft of_another_version")
 	var f *Firewall

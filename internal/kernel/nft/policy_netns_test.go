@@ -31,9 +31,11 @@ func policySample() []datapath.Element {
 			{Class: datapath.ClassHost, Proto: datapath.TCP, Port: 80},
 			{Class: 0xff01, Proto: datapath.TCP, Port: 81, Deny: true},
 			{Class: 0x1234, Proto: 1, More: 65535},
+			{Class: 0x1234, Proto: datapath.TCP, Port: 4096, More: 4095},
+			{Class: 0x1234, Proto: datapath.TCP, Port: 256, More: 255},
 			{Class: 0x1200},
 			{Class: datapath.ClassUnadvertised},
-			{Class: datapath.ClassUnadvertised, Proto: datapath.UDP, Port: 80, More: 10},
+			{Class: datapath.ClassUnadvertised, Proto: datapath.UDP, Port: 80, More: 15},
 			{Class: 0x0012, Deny: true},
 		} {
 			e.Set, e.Link, e.Net = set, container.Link, container.Net
@@ -49,6 +51,10 @@ func policySample() []datapath.Element {
 			datapath.Element{Set: datapath.SetOutside, Net: net, Link: "wfa", Class: 2},
 			datapath.Element{Set: datapath.SetOutside, Net: net, Link: "wfb", Class: 3},
 			datapath.Element{Set: datapath.SetOutsideDefault, Net: anyHost[i], Link: "wfa", Class: 4},
+			datapath.Element{Set: datapath.SetOutsideLeaving, Net: net, Link: "wfa", Class: 5},
+			datapath.Element{Set: datapath.SetOutsideLAN, Net: anyHost[i], Link: "wfa", Class: 6},
+			datapath.Element{Set: datapath.SetFrameZoneLeaving, Net: net, Link: "p1", Class: 5},
+			datapath.Element{Set: datapath.SetFrameZoneLAN, Net: anyHost[i], Link: "p1", Class: 6},
 			datapath.Element{Set: datapath.SetFrameZoneDefault, Net: anyHost[i], Link: "p1", Class: 4},
 			datapath.Element{Set: datapath.SetRoutedNets, Net: net, Link: "wfa"},
 			datapath.Element{Set: datapath.SetRoutedSubnets, Net: net},

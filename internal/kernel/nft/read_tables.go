@@ -101,7 +101,7 @@ func (f *Firewall) readLocked(nextDeadline func() time.Time, pause func() error)
 		return true, "", err
 	}
 	if !whole {
-		return true, "a set is missing, or a set or element has an unexpected form", nil
+		return true, "a set or element has an unexpected form", nil
 	}
 	// The rules are read last, and without a pause, because they depend on the elements.
 	f.usage = usageOf(f.fresh)
@@ -159,9 +159,9 @@ func readGeneration(sock *netlink.Conn) (gen uint32, err error) {
 	return gen, nil
 }
 
-// elementsLocked reads all of weft's sets that have the expected form into fresh. whole is false if one is
-// missing or has another form, or if it contains an element that Element cannot represent. It
-// ignores sets that other programs add, because no rule uses them.
+// elementsLocked reads all of weft's sets that have the expected form into fresh. whole is false if one has
+// another form, or if it contains an element that Element cannot represent. A missing set has no elements, and no rule
+// uses it. Nor does a rule use the sets that other programs add.
 func (f *Firewall) elementsLocked(pause func() error) (whole bool, err error) {
 	whole = true
 	for _, d := range f.rs.Sets {
@@ -171,17 +171,18 @@ func (f *Firewall) elementsLocked(pause func() error) (whole bool, err error) {
 		want := d.NFT()
 		s, err := f.conn.GetSetByName(d.Table, want.Name)
 		if errors.Is(err, unix.ENOENT) {
-			whole = false
+			delete(f.sets, want.Name)
 			continue
 		}
 		if err != nil {
 			return false, fmt.Errorf("read set %s: %w", d.Name(), err)
 		}
+		f.sets[want.Name] = true
 		if !sameSet(s, want) {
 			whole = false
 			continue
 		}
-		if d.Counts {
+		if d.Counts || d.Constant != nil {
 			continue
 		}
 		raw, err := f.conn.GetSetElements(want)
@@ -203,12 +204,9 @@ func (f *Firewall) elementsLocked(pause func() error) (whole bool, err error) {
 }
 
 func sameSet(s, want *nftables.Set) bool {
-	if want.DataType.GetNFTMagic() == nftables.TypeVerdict.GetNFTMagic() {
-		// For a verdict map, google/nftables reports the data type in place of the key type.
-		return s.KeyType.GetNFTMagic() == want.DataType.GetNFTMagic() && s.IsMap && s.Interval == want.Interval && s.Concatenation == want.Concatenation
-	}
+	isVerdictMap := want.DataType.GetNFTMagic() == nftables.TypeVerdict.GetNFTMagic() // The kernel chooses the size of a verdict.
 	return s.KeyType.GetNFTMagic() == want.KeyType.GetNFTMagic() && s.KeyType.Bytes == want.KeyType.Bytes &&
-		s.DataType.GetNFTMagic() == want.DataType.GetNFTMagic() && s.DataType.Bytes == want.DataType.Bytes &&
+		s.DataType.GetNFTMagic() == want.DataType.GetNFTMagic() && (isVerdictMap || s.DataType.Bytes == want.DataType.Bytes) &&
 		s.IsMap == want.IsMap && s.Interval == want.Interval && s.Concatenation == want.Concatenation
 }
 

@@ -2,7 +2,6 @@ package nft
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -14,8 +13,8 @@ import (
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
 )
 
-// rebuildLocked replaces the tables, in one transaction, with ones that have exactly these elements, and the rules of
-// these features. Every packet sees either the old or the new tables.
+// rebuildLocked replaces the tables with ones that have exactly these elements, and the rules of these features. No
+// frame of a container passes tables that are incomplete.
 func (f *Firewall) rebuildLocked(deadline time.Time, want map[datapath.Element]bool, inUse ruleset.Features) error {
 	els, err := f.encode(slices.Collect(maps.Keys(want)))
 	if err != nil {
@@ -31,25 +30,111 @@ func (f *Firewall) rebuildLocked(deadline time.Time, want map[datapath.Element]b
 			return err
 		}
 	}
+	rules := f.rs.Select(inUse)
+	sets := f.setsOf(rules, want)
+	contents := f.contentsLocked(sets, els, flows, rules)
+	err = f.buildAtOnceLocked(deadline, sets, rules, contents)
+	if isTooLarge(err) {
+		err = f.buildInStepsLocked(deadline, sets, rules, contents)
+	}
+	if err == nil {
+		f.sets = sets
+	}
+	return err
+}
+
+// A piece appends a part of the tables' contents to the transaction. It has at most some 40 kB.
+type piece func() error
+
+const (
+	rulesPerPiece = 25
+	// piecesPerStep is how many pieces fit into the smallest socket buffer.
+	piecesPerStep = 8
+)
+
+// contentsLocked returns the pieces that fill empty sets and chains. The base chains come last.
+func (f *Firewall) contentsLocked(sets map[string]bool, els encodedSets, flows map[string][]nftables.SetElement, rules ruleset.Selection) (list []piece) {
+	for _, d := range f.rs.Sets {
+		entries := flows[d.Name()]
+		if !d.Spare && !d.Counts {
+			entries = els[d.Lookup()]
+		}
+		for some := range slices.Chunk(entries, nftChunk) {
+			if sets[d.Name()] {
+				list = append(list, func() error { return f.conn.SetAddElements(d.NFT(), some) })
+			}
+		}
+	}
+	for _, isBase := range []bool{false, true} {
+		for _, c := range rules.Chains {
+			if (c.Hooknum != nil) != isBase {
+				continue
+			}
+			for some := range slices.Chunk(rules.Rules[c.Name], rulesPerPiece) {
+				list = append(list, func() error {
+					for _, n := range some {
+						f.queueRuleLocked(c, n)
+					}
+					return nil
+				})
+			}
+		}
+	}
+	return list
+}
+
+// queueEmptyTablesLocked appends to the transaction what replaces the tables by ones with empty sets and chains.
+func (f *Firewall) queueEmptyTablesLocked(sets map[string]bool, rules ruleset.Selection) error {
 	for _, t := range f.rs.Tables {
 		f.conn.AddTable(t) // add the table first, because deleting a missing table would fail
 		f.conn.DelTable(t)
 		f.conn.AddTable(t)
 	}
-	for _, d := range f.rs.Sets {
-		if err := f.conn.AddSet(d.NFT(), nil); err != nil {
-			return fmt.Errorf("set %s: %w", d.Name(), err)
-		}
-		for piece := range slices.Chunk(flows[d.Name()], nftChunk) {
-			if err := f.conn.SetAddElements(d.NFT(), piece); err != nil {
-				return fmt.Errorf("set %s: %w", d.Name(), err)
-			}
-		}
+	for _, c := range rules.Chains {
+		f.conn.AddChain(c)
 	}
-	if err := queueElements(f.rs.BySet, els, f.conn.SetAddElements); err != nil {
+	return f.queueSetsLocked(func(name string) bool { return sets[name] })
+}
+
+func (f *Firewall) buildAtOnceLocked(deadline time.Time, sets map[string]bool, rules ruleset.Selection, contents []piece) error {
+	if err := f.queueEmptyTablesLocked(sets, rules); err != nil {
 		return err
 	}
-	f.queueRulesLocked(ruleset.Selection{}, f.rs.Select(inUse))
+	return f.commitPiecesLocked(deadline, contents)
+}
+
+// buildInStepsLocked is for tables that do not fit into one transaction. Until they are complete, containers on bridges
+// neither send nor receive. If it fails halfway, the next read finds the tables damaged.
+func (f *Firewall) buildInStepsLocked(deadline time.Time, sets map[string]bool, rules ruleset.Selection, contents []piece) error {
+	if err := f.queueEmptyTablesLocked(sets, rules); err != nil {
+		return err
+	}
+	hold := f.rs.Hold()
+	for _, r := range hold {
+		f.conn.AddChain(r.Chain)
+		f.conn.AddRule(r)
+	}
+	if err := f.flushLocked(deadline); err != nil {
+		return err
+	}
+	for some := range slices.Chunk(contents, piecesPerStep) {
+		if err := f.commitPiecesLocked(deadline, some); err != nil {
+			return err
+		}
+	}
+	for _, r := range hold {
+		f.conn.FlushChain(r.Chain)
+		f.conn.DelChain(r.Chain)
+	}
+	return f.flushLocked(deadline)
+}
+
+func (f *Firewall) commitPiecesLocked(deadline time.Time, pieces []piece) error {
+	for _, queue := range pieces {
+		if err := queue(); err != nil {
+			return err
+		}
+	}
 	return f.flushLocked(deadline)
 }
 

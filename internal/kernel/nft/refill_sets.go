@@ -69,7 +69,7 @@ func (f *Firewall) planRefillsLocked(less encodedSets, del []datapath.Element) (
 // them. It takes four transactions, of which only the second changes what happens to packets. It changes its arguments.
 //
 // If it fails halfway, the next read finds elements in a spare set, and the tables are rebuilt with them.
-func (f *Firewall) commitWithRefillLocked(deadline time.Time, less, more, remaining encodedSets, inUse ruleset.Features) error {
+func (f *Firewall) commitWithRefillLocked(deadline time.Time, less, more, remaining encodedSets, queueLayout func() error) error {
 	f.gen, f.fresh = 0, nil // the flush also undoes changes of other programs, so what was read is obsolete
 
 	// Copy the remaining elements to the spare sets.
@@ -82,7 +82,9 @@ func (f *Firewall) commitWithRefillLocked(deadline time.Time, less, more, remain
 
 	// Apply the requested change. The new elements go to the spare sets, and the sets to refill become empty. The kernel
 	// switches interval sets one after the other, in this order, so a packet that finds a set empty finds its spare filled.
-	f.queueFeaturesLocked(inUse)
+	if err := queueLayout(); err != nil {
+		return err
+	}
 	added := encodedSets{}
 	for l := range remaining {
 		added[l] = more[l]

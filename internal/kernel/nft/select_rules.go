@@ -12,7 +12,7 @@ import (
 // usageOf counts the elements of each feature.
 func usageOf(els map[datapath.Element]bool) (usage ruleset.Usage) {
 	for e := range els {
-		usage.Count(e.Set, 1)
+		usage.Count(e, 1)
 	}
 	return usage
 }
@@ -36,7 +36,7 @@ func (f *Firewall) queueRulesLocked(from, to ruleset.Selection) {
 			continue
 		}
 		for _, n := range to.Rules[c.Name] {
-			f.conn.AddRule(&nftables.Rule{Table: c.Table, Chain: c, Exprs: f.rs.Rules[n].Exprs, UserData: f.rs.Tag(n)})
+			f.queueRuleLocked(c, n)
 		}
 	}
 	// The kernel deletes a chain only after the rules that lead to it.
@@ -47,10 +47,23 @@ func (f *Firewall) queueRulesLocked(from, to ruleset.Selection) {
 	}
 }
 
-// queueFeaturesLocked appends to the transaction the rules of features that come into use, and the deletion of those
-// that fall out of use.
-func (f *Firewall) queueFeaturesLocked(inUse ruleset.Features) {
-	if inUse != f.installed {
-		f.queueRulesLocked(f.rs.Select(f.installed), f.rs.Select(inUse))
+func (f *Firewall) queueRuleLocked(c *nftables.Chain, n int) {
+	f.conn.AddRule(&nftables.Rule{Table: c.Table, Chain: c, Exprs: f.rs.Rules[n].Exprs, UserData: f.rs.Tag(n)})
+}
+
+// queueLayoutLocked appends to the transaction what gives the tables these sets, and the rules of these features.
+func (f *Firewall) queueLayoutLocked(inUse ruleset.Features, sets map[string]bool) error {
+	if inUse == f.installed && len(sets) == len(f.sets) {
+		return nil
 	}
+	if err := f.queueSetsLocked(func(name string) bool { return sets[name] && !f.sets[name] }); err != nil {
+		return err
+	}
+	f.queueRulesLocked(f.rs.Select(f.installed), f.rs.Select(inUse))
+	for _, d := range f.rs.Sets { // The kernel deletes a set only after the rules that use it.
+		if f.sets[d.Name()] && !sets[d.Name()] {
+			f.conn.DelSet(d.NFT())
+		}
+	}
+	return nil
 }

@@ -53,12 +53,12 @@ func TestFeatureRulesComeWithFirstElementAndGoWithLast(t *testing.T) {
 	if !hasChain(ns, "policies") {
 		t.Error("the rules of policies are gone although a network has one")
 	}
-	mustRemove(t, f, []datapath.Element{policedB})
-	if d := cmp.Diff(plain, listRules(ns)); d != "" {
-		t.Errorf("the rules are not those of a plain bridge again:\n%s", d)
-	}
 	if flows := ns.Exec("nft", "list", "set", "bridge", "weft", "asked_udp4"); !strings.Contains(flows, "10.1.0.2") {
 		t.Errorf("the recorded flow is lost: %s", flows)
+	}
+	mustRemove(t, f, []datapath.Element{policedB})
+	if d := cmp.Diff(plain, listRules(ns)); d != "" {
+		t.Errorf("the rules and sets are not those of a plain bridge again:\n%s", d)
 	}
 	wantOwned(t, f, plainBridge)
 }
@@ -111,7 +111,7 @@ func TestDeletedLastElementOfFeatureIsRepairedWithoutRebuild(t *testing.T) {
 func TestElementWithoutItsRulesCountsAsDamage(t *testing.T) {
 	f, ns := newFirewall(t)
 	mustAdd(t, f, plainBridge...)
-	ns.Exec("nft", `add element inet weft policed { "wfa" }`)
+	ns.Exec("nft", `add set inet weft policed { type ifname; elements = { "wfa" }; }`)
 	wantOwned(t, f, nil)
 	mustAdd(t, f, policedA)
 	if !hasChain(ns, "policies") {

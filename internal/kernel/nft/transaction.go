@@ -52,6 +52,9 @@ func (f *Firewall) applyLocked(ctx context.Context, add, del []datapath.Element)
 		}
 		f.closeSocketLocked()
 		f.gen = 0
+		if isTooLarge(err) {
+			return nil, errTooLarge(err)
+		}
 		if attempt > 0 {
 			return nil, f.explainLocked(err, missing)
 		}
@@ -85,7 +88,7 @@ func (f *Firewall) presentLocked(els []datapath.Element) []datapath.Element {
 }
 
 // transactLocked adds missing and removes present elements in one transaction, and updates the cache f.have. The rules
-// of a feature arrive in the transaction of its first element, and leave in that of its last.
+// and sets of a feature arrive in the transaction of its first element, and leave in that of its last.
 func (f *Firewall) transactLocked(deadline time.Time, add, del []datapath.Element) error {
 	if !f.intact {
 		want := maps.Clone(f.have)
@@ -116,28 +119,31 @@ func (f *Firewall) transactLocked(deadline time.Time, add, del []datapath.Elemen
 	if err != nil {
 		return err
 	}
+	usage := f.usage
+	for _, e := range del {
+		usage.Count(e, -1)
+	}
+	for _, e := range add {
+		usage.Count(e, 1)
+	}
+	inUse := usage.Features()
+	sets := f.setsAfterLocked(inUse, more, del)
+	// The kernel deletes a whole set much faster than its elements.
+	maps.DeleteFunc(less, func(l ruleset.Lookup, _ []nftables.SetElement) bool { return !sets[f.rs.BySet[l].Name()] })
 	refills, err := f.planRefillsLocked(less, del)
 	if err != nil {
 		return err
 	}
-	usage := f.usage
-	for _, e := range del {
-		usage.Count(e.Set, -1)
-	}
-	for _, e := range add {
-		usage.Count(e.Set, 1)
-	}
-	inUse := usage.Features()
+	queueLayout := func() error { return f.queueLayoutLocked(inUse, sets) }
 	if len(refills) > 0 {
-		err = f.commitWithRefillLocked(deadline, less, more, refills, inUse)
-	} else {
-		f.queueFeaturesLocked(inUse)
+		err = f.commitWithRefillLocked(deadline, less, more, refills, queueLayout)
+	} else if err = queueLayout(); err == nil {
 		err = f.commitLocked(deadline, less, more)
 	}
 	if err != nil {
 		return err
 	}
-	f.usage, f.installed = usage, inUse
+	f.usage, f.installed, f.sets = usage, inUse, sets
 	for _, e := range del {
 		delete(f.have, e)
 		delete(f.fresh, e)

@@ -67,7 +67,7 @@ func (f *Firewall) RenewUnused(ctx context.Context) error {
 func (f *Firewall) replacedValuesLocked(need []datapath.Element) (replaced []datapath.Element) {
 	byKey := map[datapath.Element]datapath.Element{}
 	for _, e := range need {
-		if _, isZone := zoneSets[e.Set]; !isZone {
+		if !e.IsZone() {
 			byKey[e.Key()] = e
 		}
 	}
@@ -79,33 +79,19 @@ func (f *Firewall) replacedValuesLocked(need []datapath.Element) (replaced []dat
 	return replaced
 }
 
-// zoneSets maps each set with policy subnets (zones) or their default class to the set that lists the zones.
-var zoneSets = map[datapath.Set]datapath.Set{
-	datapath.SetOutside:          datapath.SetOutside,
-	datapath.SetOutsideDefault:   datapath.SetOutside,
-	datapath.SetFrameZone:        datapath.SetFrameZone,
-	datapath.SetFrameZoneDefault: datapath.SetFrameZone,
-}
-
 // replacedZonesLocked returns the existing zones that are not in the argument need, but only for links that have zones
 // in need. The tables of another version may divide the addresses of the same policy differently, and the kernel
 // refuses subnets that overlap. They may also list every gap between the subnets: copying these to the new tables, for
 // repair to delete them, would take minutes.
 func (f *Firewall) replacedZonesLocked(need []datapath.Element) (replaced []datapath.Element) {
-	type zones struct {
-		set  ruleset.Lookup
-		link string
-	}
-	needed, hasZones := map[datapath.Element]bool{}, map[zones]bool{}
+	needed, hasZones := map[datapath.Element]bool{}, map[string]bool{}
 	for _, e := range need {
-		needed[e] = true
-		if listed, ok := zoneSets[e.Set]; ok {
-			e.Set = listed
-			hasZones[zones{ruleset.LookupOf(e), e.Link}] = true
+		if e.IsZone() {
+			needed[e], hasZones[e.Link] = true, true
 		}
 	}
 	for e := range f.have {
-		if hasZones[zones{ruleset.LookupOf(e), e.Link}] && !needed[e] {
+		if e.IsZone() && hasZones[e.Link] && !needed[e] {
 			replaced = append(replaced, e)
 		}
 	}

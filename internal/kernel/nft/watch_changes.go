@@ -57,11 +57,11 @@ func (f *Firewall) Watch(ctx context.Context, damaged func(), extended func(v6 b
 	}
 }
 
-// changesFeatures reports whether a notification is about rules or chains that f itself has replaced, because a feature
-// came into use or fell out of it. That needs no repair. A rebuild also deletes the tables, which still counts.
+// changesFeatures reports whether a notification is about rules, chains or sets that f itself has replaced, because a
+// feature came into use or fell out of it. That needs no repair. A rebuild also deletes the tables, which still counts.
 func (f *Firewall) changesFeatures(m netlink.Message) bool {
 	kind := int(m.Header.Type & 0xff)
-	return f.sent(m) && (kind == unix.NFT_MSG_DELRULE || kind == unix.NFT_MSG_DELCHAIN)
+	return f.sent(m) && (kind == unix.NFT_MSG_DELRULE || kind == unix.NFT_MSG_DELCHAIN || kind == unix.NFT_MSG_DELSET)
 }
 
 // sent reports whether a notification is about a change that f has made.

@@ -2,6 +2,8 @@ package daemon
 
 import (
 	"github.com/spf13/pflag"
+
+	"github.com/weftnet/weft/internal/kernel/nft"
 )
 
 // NewSettings reads the settings from the environment of p, and adds the flags that override them to fs. The result is
@@ -43,5 +45,8 @@ func NewSettings(p Process, fs *pflag.FlagSet) *Settings {
 	s.secret = p.Env("SECRET") // SECRET has no flag, because every user of the host can read a command line.
 	fs.StringVar(&s.state, "state", "", "directory of the databases and of the socket for weft status (default "+DefaultState+", or "+DefaultState+"-INSTANCE)")
 	fs.StringVar(&s.socket, "socket", "", "socket on which the engine finds the plugin (default "+DefaultSocket+", or .../weft-INSTANCE.sock)")
+	// Tests ask for what an LXC container gets, because they cannot change the machine's limit.
+	fs.IntVar(&nft.SocketBuffer, "nft-buffer", nft.SocketBuffer, "size of the buffers for nftables, in bytes")
+	fs.Lookup("nft-buffer").Hidden = true
 	return s
 }

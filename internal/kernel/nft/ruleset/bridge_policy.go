@@ -30,6 +30,8 @@ const (
 	// tcpFlowTimeout is how long an idle TCP flow is kept. It exceeds the two hours after which Linux sends a
 	// keepalive.
 	tcpFlowTimeout = 3 * time.Hour
+	// tcpAttemptTimeout replaces it after a SYN or a reset, so that a port scan leaves nothing behind.
+	tcpAttemptTimeout = 2 * time.Minute
 	// highPort is the first ephemeral port of Linux by default.
 	highPort = 32768
 )
@@ -55,12 +57,8 @@ func policyFrameSets() []Set {
 	defs = append(defs, verdictMapSets(datapath.SetFrameInto, false, fieldLink)...)
 	defs = append(defs, verdictMapSets(datapath.SetFrameOutOf, false, fieldLink)...)
 	for _, v6 := range families {
-		defs = append(defs,
-			Set{Set: datapath.SetFrameRemote, v6: v6, Key: []field{fieldLink, fieldHost}, data: leadsTo},
-			Set{Set: datapath.SetFrameZone, v6: v6, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
-			Set{Set: datapath.SetFrameZone, v6: v6, Spare: true, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
-			Set{Set: datapath.SetFrameZoneDefault, v6: v6, Key: []field{fieldLink}, data: leadsTo})
-		defs = slices.Concat(defs, plainFlows.sets(v6), overlapFlows.sets(v6))
+		defs = append(defs, Set{Set: datapath.SetFrameRemote, v6: v6, Key: []field{fieldLink, fieldHost}, data: leadsTo})
+		defs = slices.Concat(defs, zoneSets(datapath.PortZones, v6), plainFlows.sets(v6), overlapFlows.sets(v6))
 	}
 	return defs
 }
@@ -139,7 +137,8 @@ var (
 	ip4 = is(protocol, []byte{0x08, 0x00})
 	ip6 = is(protocol, []byte{0x86, 0xdd})
 	// isSYN matches the first segment of a connection: SYN without ACK.
-	isSYN = tcpFlags(tcpSYN|tcpACK, expr.CmpOpEq, tcpSYN)
+	isSYN        = tcpFlags(tcpSYN|tcpACK, expr.CmpOpEq, tcpSYN)
+	isSYNOrReset = tcpFlags(tcpSYN|tcpRST, expr.CmpOpNeq, 0)
 )
 
 // policyFrames returns the policy rules of the table bridge weft. Not every kernel tracks connections there. So a frame
@@ -149,8 +148,7 @@ var (
 // container's peer.
 func policyFrames() []Rule {
 	ports := string(datapath.SetFramePort)
-	remote, lanZone, lanDefault := string(datapath.SetFrameRemote), string(datapath.SetFrameZone), string(datapath.SetFrameZoneDefault)
-	lanSpare := lanZone + spareSuffix
+	remote := string(datapath.SetFrameRemote)
 	isHost := is(peerClass, datapath.ClassHost.Bytes())
 	rs := []Rule{
 		in("switched", priorityFrom(ports, oif), goTo("to_container")),
@@ -161,27 +159,19 @@ func policyFrames() []Rule {
 		in("to_container", ip6, priorityFrom(ports, iif), goTo("frame_into")),
 		in("to_container", ip4, priorityFrom(remote+"4", iif, saddr(false)), goTo("frame_into")),
 		in("to_container", ip6, priorityFrom(remote+"6", iif, saddr(true)), goTo("frame_into")),
-		in("to_container", ip4, priorityFrom(lanZone+"4", saddr(false), oif), goTo("frame_into")),
-		in("to_container", ip6, priorityFrom(lanZone+"6", saddr(true), oif), goTo("frame_into")),
-		// The spare set has the policy's subnets while their own set is refilled.
-		in("to_container", ip4, priorityFrom(lanSpare+"4", saddr(false), oif), goTo("frame_into")),
-		in("to_container", ip6, priorityFrom(lanSpare+"6", saddr(true), oif), goTo("frame_into")),
-		// A device in no listed zone has the default class.
-		in("to_container", ip4, priorityFrom(lanDefault+"4", oif), goTo("frame_into")),
-		in("to_container", ip6, priorityFrom(lanDefault+"6", oif), goTo("frame_into")),
+	}
+	for i, ip := range [][]expr.Any{ip4, ip6} {
+		v6 := families[i]
+		rs = slices.Concat(rs,
+			byZone("to_container", ip, datapath.PortZones, v6, saddr(v6), oif, "frame_into"),
+			byZone("to_station", ip, datapath.PortZones, v6, daddr(v6), iif, "frame_out_of"))
+	}
+	rs = append(rs,
 		in("to_container", is(protocol, []byte{0x08, 0x06}), goTo("frame_passes")), // ARP
 		in("to_container", drop()), // drop frames from a sender that the policy does not know
 
 		// The receiver is a device on the LAN, or a container on another host, whose own host applies the policy.
 		in("to_station", is(protocol, []byte{0x08, 0x06}), goTo("frame_passes")),
-		in("to_station", ip4, priorityFrom(lanZone+"4", daddr(false), iif), goTo("frame_out_of")),
-		in("to_station", ip6, priorityFrom(lanZone+"6", daddr(true), iif), goTo("frame_out_of")),
-		// The spare set has the policy's subnets while their own set is refilled.
-		in("to_station", ip4, priorityFrom(lanSpare+"4", daddr(false), iif), goTo("frame_out_of")),
-		in("to_station", ip6, priorityFrom(lanSpare+"6", daddr(true), iif), goTo("frame_out_of")),
-		// A device in no listed zone has the default class.
-		in("to_station", ip4, priorityFrom(lanDefault+"4", iif), goTo("frame_out_of")),
-		in("to_station", ip6, priorityFrom(lanDefault+"6", iif), goTo("frame_out_of")),
 		// The address of `weft expose` on another host counts as this host. No policy is applied to it there.
 		in("to_station", ip4, priorityFrom(remote+"4", oif, daddr(false)), isHost, goTo("frame_out_of")),
 		in("to_station", ip6, priorityFrom(remote+"6", oif, daddr(true)), isHost, goTo("frame_out_of")),
@@ -193,8 +183,8 @@ func policyFrames() []Rule {
 		in("local_out", isLinkLocal(24), priorityFrom(ports, oif), goTo("link_local")),
 		in("link_local", isICMP(unix.IPPROTO_ICMPV6, 130, 143), verdict(expr.VerdictAccept)),
 		in("link_local", drop()),
-	}
-	rs = append(rs, slaacAndHost()...)
+	)
+	rs = append(rs, onlyWith(featureExistingBridge, slaacAndHost())...)
 	tcp := isByte(l4proto, unix.IPPROTO_TCP)
 	for _, direction := range []struct{ chain, request, maybe, reply string }{
 		{"frame_into", "frame_asked", "answer_into", "frame_answered"},
@@ -350,6 +340,8 @@ func recordFlows(t flowTable) []Rule {
 			v6 := families[i]
 			key := x.key(v6)
 			rs = append(rs,
+				// A connection that is not yet established, or is reset, expires soon.
+				in(x.chain, tcp, isSYNOrReset, ip, isIn(t.tcp(v6), key...), renewIn(t.tcp(v6), key, tcpAttemptTimeout), pass),
 				// Renew a recorded flow. A UDP flow is renewed at most once a minute.
 				in(x.chain, tcp, ip, isIn(t.tcp(v6), key...), renewIn(t.tcp(v6), key, tcpFlowTimeout), pass),
 				in(x.chain, udp, ip, isIn(t.recentUDP(v6), key...), pass),
@@ -369,8 +361,8 @@ func recordFlows(t flowTable) []Rule {
 		// Record the flow.
 		in(t.chain("frame_new"), udp, ip4, noteUDP(false, t.key(false)), pass),
 		in(t.chain("frame_new"), udp, ip6, noteUDP(true, t.key(true)), pass),
-		in(t.chain("frame_new"), tcp, ip4, renewIn(t.tcp(false), t.key(false), tcpFlowTimeout), pass),
-		in(t.chain("frame_new"), tcp, ip6, renewIn(t.tcp(true), t.key(true), tcpFlowTimeout), pass),
+		in(t.chain("frame_new"), tcp, ip4, renewIn(t.tcp(false), t.key(false), tcpAttemptTimeout), pass),
+		in(t.chain("frame_new"), tcp, ip6, renewIn(t.tcp(true), t.key(true), tcpAttemptTimeout), pass),
 		in(t.chain("frame_new"), pass))
 }
 

@@ -62,6 +62,9 @@ func (d Set) check(e datapath.Element) error {
 	if int(e.Port)+int(e.More) > math.MaxUint16 {
 		return fmt.Errorf("a range of %d ports from %d exceeds port 65535", int(e.More)+1, e.Port)
 	}
+	if e.Port&d.block != 0 {
+		return fmt.Errorf("a block of %d ports cannot begin at %d", int(d.block)+1, e.Port)
+	}
 	if (slices.Contains(d.data, fieldTo) || slices.Contains(d.Key, fieldTo)) && (!e.To.IsValid() || e.To.Is6() != d.v6) {
 		return fmt.Errorf("%s is not an address of the same family", e.To)
 	}
@@ -125,7 +128,7 @@ func (d Set) pack(fields []field, e datapath.Element, addr netip.Addr) []byte {
 
 // Unpack decodes the key and data of a set element. A subnet is decoded as its first address.
 func (d Set) Unpack(key, data []byte) (datapath.Element, error) {
-	e := datapath.Element{Set: d.Set, Slot: d.slot}
+	e := datapath.Element{Set: d.Set, Slot: d.slot, More: d.block}
 	if d.any && d.perFamily() && !slices.Contains(d.Key, fieldHost) {
 		e.Net = d.everything()
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // Features is a set of features, one bit for each. A feature is in use while one of its nftables sets has an element,
-// and its rules are in the kernel only then. The sets themselves are always there.
-type Features uint32
+// and its rules are in the kernel only then.
+type Features uint64
 
 const (
 	featureBridge Features = 1 << iota
@@ -45,6 +45,11 @@ const (
 	featureRecording
 	featurePortRules
 	featureForeignPorts
+	featureSourceNets
+	featureExistingBridge
+	featureListedZones
+	featureLeavingZones
+	featurePortRanges
 
 	featureCount = iota
 	// AllFeatures selects every rule.
@@ -59,7 +64,7 @@ var featureTable = [featureCount]struct {
 	sets    []datapath.Set
 }{
 	{featureBridge, "bridge", []datapath.Set{
-		datapath.SetBridges, datapath.SetPorts, datapath.SetSenders, datapath.SetSources, datapath.SetSourceNets, datapath.SetBindings,
+		datapath.SetBridges, datapath.SetPorts, datapath.SetSenders, datapath.SetSources, datapath.SetBindings,
 	}},
 	{featureInternal, "internal", []datapath.Set{datapath.SetInternal, datapath.SetResolver}},
 	{featureSwitched, "switched", []datapath.Set{datapath.SetSwitched}},
@@ -78,9 +83,9 @@ var featureTable = [featureCount]struct {
 	{featureRelay, "relay", []datapath.Set{datapath.SetRelay, datapath.SetRelayed, datapath.SetRelayAs, datapath.SetDirect, datapath.SetDirectPort}},
 	{featurePublishAll, "publish_all", []datapath.Set{datapath.SetRemotePorts, datapath.SetHairpinAs}},
 	{featurePolicy, "policy", []datapath.Set{
-		datapath.SetPoliced, datapath.SetMember, datapath.SetMemberAlias, datapath.SetOutside, datapath.SetOutsideDefault,
+		datapath.SetPoliced, datapath.SetMember, datapath.SetMemberAlias, datapath.SetOutsideLAN, datapath.SetOutsideDefault,
 		datapath.SetInto, datapath.SetOutOf, datapath.SetShutIn, datapath.SetShutOut, datapath.SetNoGatewayDNS,
-		datapath.SetFramePort, datapath.SetFrameRemote, datapath.SetFrameZone, datapath.SetFrameZoneDefault,
+		datapath.SetFramePort, datapath.SetFrameRemote,
 		datapath.SetFrameInto, datapath.SetFrameOutOf, datapath.SetFrameShutIn, datapath.SetFrameShutOut,
 	}},
 	{featureNoDefaultRoute, "no_default_route", []datapath.Set{datapath.SetNoDefaultRoute, datapath.SetHasRoute}},
@@ -100,6 +105,11 @@ var featureTable = [featureCount]struct {
 	{featureRecording, "recording", []datapath.Set{datapath.SetRecorded, datapath.SetFrameRecorded}},
 	{featurePortRules, "port_rules", []datapath.Set{datapath.SetPortRuleClients, datapath.SetPortRuleDefault, datapath.SetPortRuleHost}},
 	{featureForeignPorts, "foreign_ports", []datapath.Set{datapath.SetForeignPorts}},
+	{featureSourceNets, "allowed_subnets", []datapath.Set{datapath.SetSourceNets}},
+	{featureExistingBridge, "policy_on_lan", []datapath.Set{datapath.SetFrameZoneLAN, datapath.SetFrameZoneDefault}},
+	{featureListedZones, "policy_subnets", []datapath.Set{datapath.SetOutside, datapath.SetFrameZone}},
+	{featureLeavingZones, "policy_change", []datapath.Set{datapath.SetOutsideLeaving, datapath.SetFrameZoneLeaving}},
+	{featurePortRanges, "policy_ranges", nil}, // see Lookup.feature
 }
 
 // featureOfSet is featureTable by set.
@@ -112,6 +122,14 @@ var featureOfSet = func() map[datapath.Set]Features {
 	}
 	return bySet
 }()
+
+// feature returns the feature to which a set belongs, or 0.
+func (l Lookup) feature() Features {
+	if l.block != 0 && l.block != wholeProtocol {
+		return featurePortRanges
+	}
+	return featureOfSet[l.set]
+}
 
 // Has reports whether f includes all of the other features.
 func (f Features) Has(others Features) bool { return f&others == others }
@@ -132,9 +150,9 @@ func (f Features) String() string {
 // Usage counts the elements of each feature, in the order of featureTable.
 type Usage [featureCount]int
 
-// Count adds n to the number of elements of the set's feature, if it has one.
-func (u *Usage) Count(set datapath.Set, n int) {
-	feature := featureOfSet[set]
+// Count adds n to the number of elements of an element's feature, if it has one.
+func (u *Usage) Count(e datapath.Element, n int) {
+	feature := LookupOf(e).feature()
 	for i, row := range featureTable {
 		if row.feature == feature {
 			u[i] += n
@@ -174,7 +192,7 @@ func (r Rule) onlyWith(feature Features) Rule {
 func (rs *Tables) deriveNeeds() {
 	byName := map[string]Features{}
 	for _, d := range rs.Sets {
-		byName[d.Name()] = featureOfSet[d.Set]
+		byName[d.Name()] = d.Lookup().feature()
 	}
 	for i, r := range rs.Rules {
 		for _, e := range r.Exprs {
@@ -190,6 +208,8 @@ type Selection struct {
 	Chains []*nftables.Chain // in the order of Tables.Chains
 	// Rules has an entry for each of these chains: the numbers of its rules in Tables.Rules.
 	Rules map[string][]int
+	// Sets has the names of the sets that those rules use.
+	Sets map[string]bool
 }
 
 // Select returns the rules for the features, and their chains: the base chains that have a rule, and the chains to
@@ -201,7 +221,7 @@ func (rs *Tables) Select(features Features) Selection {
 			needed[r.Chain] = append(needed[r.Chain], n)
 		}
 	}
-	s := Selection{Rules: map[string][]int{}}
+	s := Selection{Rules: map[string][]int{}, Sets: map[string]bool{}}
 	var reach func(chain string)
 	reach = func(chain string) {
 		if _, reached := s.Rules[chain]; reached {
@@ -209,6 +229,7 @@ func (rs *Tables) Select(features Features) Selection {
 		}
 		s.Rules[chain] = needed[chain]
 		for _, n := range needed[chain] {
+			rs.Rules[n].noteSets(s.Sets)
 			if target := rs.Rules[n].target(); target != "" {
 				reach(target)
 			}
@@ -235,4 +256,15 @@ func (r Rule) target() string {
 		return v.Chain
 	}
 	return ""
+}
+
+func (r Rule) noteSets(names map[string]bool) {
+	for _, e := range r.Exprs {
+		switch e := e.(type) {
+		case *expr.Lookup:
+			names[e.SetName] = true
+		case *expr.Dynset:
+			names[e.SetName] = true
+		}
+	}
 }

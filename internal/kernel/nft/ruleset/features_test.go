@@ -11,6 +11,9 @@ import (
 	"github.com/weftnet/weft/internal/testutil/tiertest"
 )
 
+// onlyWithPolicy has the features that only a policy can bring into use.
+const onlyWithPolicy = featureOverlap | featurePortRules | featureExistingBridge | featureListedZones | featureLeavingZones | featurePortRanges
+
 // testdata/features/none.txt has the rules of a host with only macvlan networks, and bridge.txt those of a host with
 // plain bridge networks. The file of each other feature has the rules that it adds to the latter.
 func TestRulesOfEachFeatureMatchGoldenFiles(t *testing.T) {
@@ -33,7 +36,7 @@ func TestRulesOfEachFeatureMatchGoldenFiles(t *testing.T) {
 			continue
 		}
 		base := featureBridge
-		if row.feature == featureOverlap { // only policies have rules for overlapping networks
+		if onlyWithPolicy.Has(row.feature) {
 			base = featurePolicy
 		}
 		had := lines(featureBridge | base)
@@ -63,7 +66,7 @@ func featureCombinations(t *testing.T) []Features {
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for range tiertest.Size(t, 500, 20) {
-		list = append(list, Features(random.Uint32())&AllFeatures)
+		list = append(list, Features(random.Uint64())&AllFeatures)
 	}
 	return list
 }
@@ -74,7 +77,7 @@ func TestSelectedRulesTreatPacketsLikeAllRules(t *testing.T) {
 	rs := allRules(t)
 	featureByName := map[string]Features{}
 	for _, d := range rs.Sets {
-		featureByName[d.Name()] = featureOfSet[d.Set]
+		featureByName[d.Name()] = d.Lookup().feature()
 	}
 	for i, full := range testTables(rs, AllFeatures) {
 		cases, hooks := full.ReadCases(t), map[string][]string{}
@@ -107,6 +110,8 @@ func expectedDifference(features Features, c ruletest.Case, hook, effect string)
 		return true // so does a bridge of weft's
 	case strings.Contains(c.Packet, "ctmark=") && !features.Has(featureHostVPN) && hook != "to_host":
 		return strings.HasPrefix(effect, "meta mark set") // without policy routing, no routing rule reads this mark
+	case c.Chain == "after_local_in" || strings.Contains(c.String(), "SLAAC"):
+		return !features.Has(featureExistingBridge) // only there do containers have such addresses
 	case features.Has(featurePortRules) && !features.Has(featurePolicy):
 		return true // only a policy has port rules
 	case hook == "from_host" && !features.Has(featurePolicy):

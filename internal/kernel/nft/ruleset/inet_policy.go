@@ -18,19 +18,6 @@ import (
 // A packet travels between a container, which has its own elements, and a peer, which has a class. nft cannot express
 // the result of a map as part of the next key, so the packet's priority holds the class until the packet is allowed.
 
-// verdictMaps has the verdict maps. Each exists for single ports, for port ranges and for all packets. The first map
-// that has the packet's key decides.
-var verdictMaps = []datapath.Set{datapath.SetInto, datapath.SetOutOf, datapath.SetFrameInto, datapath.SetFrameOutOf}
-
-func verdictMapSets(set datapath.Set, v6 bool, container field) []Set {
-	leadsTo := []field{fieldDeny}
-	return []Set{
-		{Set: set, v6: v6, Key: []field{fieldClass, container, fieldProto, fieldPort}, data: leadsTo},
-		{Set: set, v6: v6, Ranged: true, Key: []field{fieldClass, container, fieldProto, fieldPorts}, data: leadsTo},
-		{Set: set, v6: v6, any: true, Key: []field{fieldClass, container}, data: leadsTo},
-	}
-}
-
 // policySets returns the sets of the table inet weft.
 func policySets() []Set {
 	leadsTo := []field{fieldClass}
@@ -39,12 +26,10 @@ func policySets() []Set {
 		defs = append(defs,
 			Set{Set: datapath.SetMember, v6: v6, Key: []field{fieldHost}, data: leadsTo},
 			Set{Set: datapath.SetRoutedMember, v6: v6, Key: []field{fieldLink, fieldHost}, data: leadsTo},
-			Set{Set: datapath.SetOutside, v6: v6, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
-			Set{Set: datapath.SetOutside, v6: v6, Spare: true, Key: []field{fieldSubnet, fieldLink}, data: leadsTo},
-			Set{Set: datapath.SetOutsideDefault, v6: v6, Key: []field{fieldLink}, data: leadsTo},
 			Set{Set: datapath.SetNoGatewayDNS, v6: v6, Key: []field{fieldHost}},
 			Set{Set: datapath.SetShutIn, v6: v6, Key: []field{fieldHost}},
 			Set{Set: datapath.SetShutOut, v6: v6, Key: []field{fieldClass, fieldHost}})
+		defs = append(defs, zoneSets(datapath.BridgeZones, v6)...)
 		defs = append(defs, verdictMapSets(datapath.SetInto, v6, fieldHost)...)
 		defs = append(defs, verdictMapSets(datapath.SetOutOf, v6, fieldHost)...)
 	}
@@ -93,6 +78,10 @@ func policyChains(t *nftables.Table) []*nftables.Chain {
 			"answers_to",
 			// Chain answers applies a container's ingress rules to its reply.
 			"answers",
+			// Chain asks_for finds the class of an outside server that a container sends to.
+			"asks_for",
+			// Chain answered_by finds the class of an outside server that replies to a container.
+			"answered_by",
 			// Chain asks applies a container's egress rules to its request.
 			"asks",
 			// Chain answered applies a container's egress rules to a reply that it gets.
@@ -144,23 +133,6 @@ func setPriority(n uint32) []expr.Any {
 // setClass sets the packet's priority to a class.
 func setClass(c datapath.Class) []expr.Any {
 	return setPriority(binary.NativeEndian.Uint32(c.Bytes()))
-}
-
-// verdictFrom applies the verdict that the map has for the key. It does not match if there is none. On "continue", the
-// rest of the rule runs.
-func verdictFrom(set string, key ...source) []expr.Any {
-	return append(concat(key...), &expr.Lookup{SourceRegister: firstRegister, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: set})
-}
-
-// policyVerdicts returns the rules that look up the verdict for a container and the peer's class, which the priority
-// holds: by port, by port range, then for all packets. port is the server's port, and name completes the names of sets.
-// Allowed packets go to the chain allowed.
-func policyVerdicts(chain string, rules datapath.Set, name func(string) string, ip []expr.Any, container, port source, allowed string) []Rule {
-	return []Rule{
-		in(chain, ip, verdictFrom(name(string(rules)), peerClass, container, l4proto, port), goTo(allowed)),
-		in(chain, ip, verdictFrom(name(string(rules)+"_range"), peerClass, container, l4proto, port), goTo(allowed)),
-		in(chain, ip, verdictFrom(name(string(rules)+"_any"), peerClass, container), goTo(allowed)),
-	}
 }
 
 // policies returns the policy rules of the table inet weft. Forwarded packets that are neither from nor to the bridge
@@ -231,8 +203,7 @@ func policies(support Support) []Rule {
 func policiesOf(support Support, v6 bool) []Rule {
 	ip, from, to := family(v6), saddr(v6), daddr(v6)
 	name := func(s string) string { return suffix(s, v6) }
-	member, outside := name(string(datapath.SetMember)), name(string(datapath.SetOutside))
-	outsideSpare, outsideDefault := name(string(datapath.SetOutside)+spareSuffix), name(string(datapath.SetOutsideDefault))
+	member := name(string(datapath.SetMember))
 	remote := name(string(datapath.SetRoutedMember))
 	shutIn, shutOut := name(string(datapath.SetShutIn)), name(string(datapath.SetShutOut))
 	host, unadvertised := setClass(datapath.ClassHost), setClass(datapath.ClassUnadvertised)
@@ -251,21 +222,10 @@ func policiesOf(support Support, v6 bool) []Rule {
 		// A container on another host of a routed network has its class only on the link to which its route leads.
 		in(name("asked_by"), ip, priorityFrom(remote, oif, from), mayBeForged(support, v6, from), drop()),
 		in(name("asked_by"), ip, priorityFrom(remote, oif, from), goTo(name("asked"))),
-		// The client is outside the network.
-		in(name("asked_by"), ip, priorityFrom(outside, from, oif), goTo(name("asked"))),
-		// The spare set has the policy's subnets while their own set is refilled.
-		in(name("asked_by"), ip, priorityFrom(outsideSpare, from, oif), goTo(name("asked"))),
-		// An address in no listed zone has the default class.
-		in(name("asked_by"), ip, priorityFrom(outsideDefault, oif), goTo(name("asked"))),
 		// A container of the same network has its own class; any other address has the class of the policy subnet
 		// (zone) that contains it.
 		in(name("answers_to"), within, ip, priorityFrom(member, to), goTo(name("answers"))),
 		in(name("answers_to"), ip, priorityFrom(remote, iif, to), goTo(name("answers"))),
-		in(name("answers_to"), ip, priorityFrom(outside, to, iif), goTo(name("answers"))),
-		// The spare set has the policy's subnets while their own set is refilled.
-		in(name("answers_to"), ip, priorityFrom(outsideSpare, to, iif), goTo(name("answers"))),
-		// An address in no listed zone has the default class.
-		in(name("answers_to"), ip, priorityFrom(outsideDefault, iif), goTo(name("answers"))),
 
 		// Within a network, only the server's rules apply.
 		in("out_of_network", within, ip, priorityFrom(member, from), priorityFrom(member, to), goTo("allowed")),
@@ -275,14 +235,8 @@ func policiesOf(support Support, v6 bool) []Rule {
 		// Any other address of a routed network may be a container too. It is also checked as an outside address.
 		in("out_of_network", request, ip, toOwnSubnet, priorityFrom(member, from), unadvertised, jump(name("asks"))),
 		// The client is the source of a request, and the destination of a reply.
-		in("out_of_network", request, ip, priorityFrom(member, from), priorityFrom(outside, to, iif), goTo(name("asks"))),
-		in("out_of_network", reply, ip, priorityFrom(member, to), priorityFrom(outside, from, oif), goTo(name("answered"))),
-		// The spare set has the policy's subnets while their own set is refilled.
-		in("out_of_network", request, ip, priorityFrom(member, from), priorityFrom(outsideSpare, to, iif), goTo(name("asks"))),
-		in("out_of_network", reply, ip, priorityFrom(member, to), priorityFrom(outsideSpare, from, oif), goTo(name("answered"))),
-		// An address in no listed zone has the default class.
-		in("out_of_network", request, ip, priorityFrom(member, from), priorityFrom(outsideDefault, iif), goTo(name("asks"))),
-		in("out_of_network", reply, ip, priorityFrom(member, to), priorityFrom(outsideDefault, oif), goTo(name("answered"))),
+		in("out_of_network", request, ip, priorityFrom(member, from), goTo(name("asks_for"))),
+		in("out_of_network", reply, ip, priorityFrom(member, to), goTo(name("answered_by"))),
 
 		// Without tracking, a request cannot be told from a reply.
 		in("to_host", noDirection, ip, priorityFrom(member, from), drop()),
@@ -295,6 +249,13 @@ func policiesOf(support Support, v6 bool) []Rule {
 		in("from_host", request, ip, priorityFrom(member, to), host, goTo(name("asked"))),
 		in("from_host", reply, ip, priorityFrom(member, to), host, goTo(name("answered"))),
 	}
+	// The peer is outside the network.
+	zones := datapath.BridgeZones
+	rs = slices.Concat(rs,
+		byZone(name("asked_by"), ip, zones, v6, from, oif, name("asked")),
+		byZone(name("answers_to"), ip, zones, v6, to, iif, name("answers")),
+		byZone(name("asks_for"), ip, zones, v6, to, iif, name("asks")),
+		byZone(name("answered_by"), ip, zones, v6, from, oif, name("answered")))
 	for _, j := range []struct {
 		chain     string
 		rules     datapath.Set

@@ -66,12 +66,15 @@ type Set struct {
 	// Ranged sets hold port ranges. Single ports have their own sets, where the cost of adding
 	// an element does not depend on their number.
 	Ranged bool
+	block  uint16 // the Element.More that a verdict map holds; see datapath.PortBlocks
 	slot   uint16 // the Element.Slot that the set holds; each slot has its own set
 	Key    []field
 	data   []field
 	// Spare marks the backup of a set, which the rules consult next. It holds the elements while the firewall empties
 	// and refills the main set, and is empty at other times.
 	Spare bool
+	// Constant has the entries of a set that never changes. It has no Elements.
+	Constant []nftables.SetElement
 	// Counts marks a set that the rules fill themselves, with drop counters or flows. It has no Elements.
 	Counts bool
 	// Attempts is set for a set with Counts that records connections, and is the kind of its entries.
@@ -181,6 +184,7 @@ func (d Set) stem() string {
 	if d.Ranged {
 		n += "_range"
 	}
+	n += blockSuffix(d.block)
 	if d.Spare {
 		n += spareSuffix
 	}
@@ -228,11 +232,12 @@ func (d Set) subnets() bool { return slices.Contains(d.Key, fieldSubnet) }
 type Lookup struct {
 	set             datapath.Set
 	v6, any, ranged bool
+	block           uint16
 	slot            uint16
 }
 
 // Lookup returns the Lookup of the set.
-func (d Set) Lookup() Lookup { return Lookup{d.Set, d.v6, d.any, d.Ranged, d.slot} }
+func (d Set) Lookup() Lookup { return Lookup{d.Set, d.v6, d.any, d.Ranged, d.block, d.slot} }
 
 // LookupOf returns the Lookup of the set to which the Element belongs.
 func LookupOf(e datapath.Element) Lookup {
@@ -244,7 +249,7 @@ func LookupOf(e datapath.Element) Lookup {
 		l.any = (e.Set == datapath.SetPublished || e.Set == datapath.SetProxied) && e.Net.Bits() == 0 && e.More == 0
 	}
 	if slices.Contains(verdictMaps, e.Set) {
-		l.any = e.Proto == 0
+		l.any, l.ranged, l.block = e.Proto == 0, false, e.More
 	}
 	return l
 }
@@ -257,6 +262,7 @@ func (d Set) NFT() *nftables.Set {
 		Name:     d.Name(),
 		KeyType:  d.datatype(d.Key),
 		IsMap:    len(d.data) > 0,
+		Constant: d.Constant != nil,
 		Interval: d.Interval(),
 		// Among sets with concatenated keys, only those with intervals need the width of
 		// each field.

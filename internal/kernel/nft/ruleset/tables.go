@@ -99,7 +99,7 @@ func (rs *Tables) addSets(t *nftables.Table, defs []Set) {
 		switch {
 		case d.Spare:
 			rs.Spares[d.Lookup()] = d
-		case !d.Counts:
+		case !d.Counts && d.Constant == nil:
 			rs.BySet[d.Lookup()] = d
 		}
 	}
@@ -121,6 +121,9 @@ func (rs *Tables) fingerprint() error {
 	}
 	for _, d := range rs.Sets {
 		fmt.Fprintf(&b, "%s %v %v", d.Name(), d.Key, d.data)
+		for _, e := range d.Constant {
+			b.Write(e.Key)
+		}
 	}
 	for _, r := range rs.Rules {
 		fmt.Fprint(&b, r.Chain, r.needs)
