@@ -234,6 +234,7 @@ linters:
             - "!**/cmd/weft/internal/inspect/explain/**"
             - "!**/cmd/weft/internal/inspect/macfilter/**"
             - "!**/cmd/weft/internal/inspect/netchange/**"
+            - "!**/cmd/weft/internal/inspect/policypaths/**"
             - "!**/cmd/weft/internal/inspect/portreader/**"
             - "!**/cmd/weft/internal/manage/**"
             - "!**/internal/engine/**"

@@ -69,6 +69,7 @@ func (h costHosts) oneNetwork(b *testing.B) {
 // policyElsewhere measures what a policy costs the networks without one. The built-in bridge has no policies, so its
 // host keeps its one network.
 func (h costHosts) policyElsewhere(b *testing.B) {
+	b.Helper()
 	h.ours.WeftNetwork(b, "closed", "-o", "policy=closed", "-o", "allow=web -> api tcp 80")
 	h.ours.Run(b, "from-closed", "--network", "name=closed,driver-opt=group=web")
 	h.ours.Run(b, "to-closed", "--network", "name=closed,driver-opt=group=api")

@@ -300,7 +300,7 @@ var policyCases = []remedyCase{
 		first:   composeFile(fmt.Sprintf(namelessProject, `ports: ["8080:80"], dns: 127.0.0.1`, "")),
 		types:   []string{"cd "},
 		check:   lanReaches(harness.Host4+":8080", harness.Client4),
-		leaves:  []string{"policy-temporary"},
+		leaves:  []string{"policy-overridden"},
 		undo:    shell("weft policy forget shop_default --yes"),
 	},
 	{

@@ -22,8 +22,10 @@ func (p program) policyPaths(ctx context.Context, find func() (string, error), w
 	if err := p.post(ctx, find, admin.PathPolicy, daemon.PolicyRequest{WithHostAddrs: true}, &s.Policies); err != nil {
 		return policypaths.Host{}, err
 	}
-	if err := p.nameNetworksAndMembers(ctx, s.Policies, words); err != nil {
-		return policypaths.Host{}, err
+	if len(words) > 0 { // Only questions need the names, which take a list of all containers.
+		if err := p.nameNetworksAndMembers(ctx, s.Policies, words); err != nil {
+			return policypaths.Host{}, err
+		}
 	}
 	h := p.statusAfterChange(ctx, find)
 	s.Networks, s.Endpoints = h.Networks, h.Endpoints

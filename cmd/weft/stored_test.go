@@ -499,6 +499,7 @@ func statusCompareOptions(was hoststatus.Host, reboot bool) []cmp.Option {
 		cmpopts.IgnoreFields(status.Network{}, "Name", "Unchecked"),
 		cmpopts.IgnoreFields(status.Network{}, "LostPolicy", "LostPolicyOf"), // They depend on the name in Docker.
 		cmpopts.IgnoreFields(status.Endpoint{}, "Container", "State", "Refused"),
+		cmpopts.IgnoreFields(status.Endpoint{}, "DNSAfterRestart", "OutsideClients"), // They compare with the routes that today's release gives.
 		cmpopts.IgnoreFields(poolstatus.Pool{}, "DHCP", "Resting", "Stranded"),
 		cmpopts.IgnoreFields(poolstatus.Pool{}, "OtherBlocks", "PreviousOnly"), // They depend on which hosts have exchanged maps so far.
 		cmpopts.IgnoreFields(poolstatus.Server{}, "Warning"),                   // The address server is unreachable in this test.

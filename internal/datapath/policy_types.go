@@ -44,7 +44,7 @@ const (
 	SetFrameShutIn  Set = "frame_shut_in"     // Link is a container's bridge port to which only SetFrameInto allows traffic
 	SetFrameShutOut Set = "frame_shut_out"    // the container at the bridge port Link reaches Class only if SetFrameOutOf allows it
 
-	// These are to SetFrameZone and a container's port what the sets with the same endings are to SetOutside and a bridge.
+	// These are the counterparts of SetOutsideLeaving, SetOutsideLAN and SetOutsideDefault for a container's port.
 	SetFrameZoneLeaving Set = "frame_zone_leaving"
 	SetFrameZoneLAN     Set = "frame_zone_lan"
 	SetFrameZoneDefault Set = "frame_zone_default"

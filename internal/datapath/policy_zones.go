@@ -1,6 +1,10 @@
 package datapath
 
-import "slices"
+import (
+	"slices"
+
+	"go4.org/netipx"
+)
 
 // ZoneSets are the sets that give external addresses their policy class, in the order in which the rules consult them.
 type ZoneSets struct{ Listed, Leaving, LAN, Default Set }
@@ -48,8 +52,15 @@ func leavingZones(remove []Element) (list []Element) {
 			continue
 		}
 		e.Set = e.zoneSets().Leaving
-		overlaps := func(o Element) bool { return o.Set == e.Set && o.Link == e.Link && o.Net.Overlaps(e.Net) }
-		if !slices.ContainsFunc(ofInterruptedChange, overlaps) {
+		var rest netipx.IPSetBuilder
+		rest.AddPrefix(e.Net)
+		for _, o := range ofInterruptedChange {
+			if o.Set == e.Set && o.Link == e.Link {
+				rest.RemovePrefix(o.Net)
+			}
+		}
+		set, _ := rest.IPSet() // Only an invalid prefix causes an error.
+		for _, e.Net = range set.Prefixes() {
 			list = append(list, e)
 		}
 	}

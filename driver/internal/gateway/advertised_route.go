@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"context"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -11,11 +10,11 @@ import (
 )
 
 // FindRouter asks a link for an IPv6 router.
-type FindRouter func(ctx context.Context, link string) (router datapath.MAC, found bool, err error)
+type FindRouter func(link string) (router datapath.MAC, found bool, err error)
 
 // CheckStaysClosed rejects IPv6 on a network without egress if the LAN has an IPv6 router. The container's kernel takes
 // a default route from the router's advertisements, which weft cannot keep from it.
-func (l LAN) CheckStaysClosed(ctx context.Context, n record.Network, find FindRouter) error {
+func (l LAN) CheckStaysClosed(n record.Network, find FindRouter) error {
 	option := "egress=none"
 	if n.Internal {
 		option = "--internal"
@@ -31,7 +30,7 @@ func (l LAN) CheckStaysClosed(ctx context.Context, n record.Network, find FindRo
 	if at := slices.IndexFunc(l.Routers, netip.Addr.Is6); at >= 0 {
 		return refusal(l.Routers[at])
 	}
-	router, found, err := find(ctx, l.Traits.LAN)
+	router, found, err := find(l.Traits.LAN)
 	if err != nil {
 		return fmt.Errorf("look for an IPv6 router on %s: %w", l.Traits.LAN, err)
 	}

@@ -37,7 +37,7 @@ func (c Copy) set() *nftables.Set {
 // open opens a socket in the calling thread's network namespace, for one transaction.
 func (c Copy) open() (*nftables.Conn, error) {
 	conn, err := nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(s *netlink.Conn) error {
-		return errors.Join(prepareSocket(s), s.SetDeadline(time.Now().Add(nftTimeout)))
+		return errors.Join(prepareSocket(s), s.SetWriteDeadline(time.Now().Add(nftTimeout)))
 	}))
 	if err != nil {
 		return nil, fmt.Errorf("open netfilter socket: %w", err)

@@ -49,7 +49,7 @@ func (f *Firewall) filledSetLocked(ctx context.Context, d ruleset.Set) ([]nftabl
 	if err := f.dialLocked(); err != nil {
 		return nil, err
 	}
-	if err := f.sock.SetDeadline(deadline(ctx)); err != nil {
+	if err := f.sock.SetWriteDeadline(deadline(ctx)); err != nil {
 		return nil, err
 	}
 	els, err := f.conn.GetSetElements(d.NFT())

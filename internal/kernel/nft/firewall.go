@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// nftTimeout limits one transaction, or the reading of one chain or set.
+	// nftTimeout limits one transaction, or the reading of one chain or set. It is a deadline for writing only: the kernel
+	// has the replies ready when they are read, and google/nftables 0.4.0 repeats a read that has timed out forever.
 	nftTimeout = 10 * time.Second
 	// nftChunk is the number of elements per message. A list of elements is one netlink
 	// attribute, which is limited to 64 KiB.

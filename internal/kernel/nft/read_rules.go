@@ -37,7 +37,7 @@ func (f *Firewall) checkRulesLocked(inUse ruleset.Features, nextDeadline func() 
 
 // chainsLocked reads the chains of the tables, by name. It reads the rules only of chains that the rule set has.
 func (f *Firewall) chainsLocked(nextDeadline func() time.Time) (map[string]foundChain, error) {
-	if err := f.sock.SetDeadline(nextDeadline()); err != nil {
+	if err := f.sock.SetWriteDeadline(nextDeadline()); err != nil {
 		return nil, err
 	}
 	found := map[string]foundChain{}
@@ -57,7 +57,7 @@ func (f *Firewall) chainsLocked(nextDeadline func() time.Time) (map[string]found
 		if !exists {
 			continue
 		}
-		if err := f.sock.SetDeadline(nextDeadline()); err != nil {
+		if err := f.sock.SetWriteDeadline(nextDeadline()); err != nil {
 			return nil, err
 		}
 		tags, err := f.tagsLocked(known)

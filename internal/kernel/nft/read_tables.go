@@ -23,7 +23,7 @@ import (
 // It calls nextDeadline before each chain and set. A read takes hundreds of requests, and on a busy host that is slow,
 // although the kernel replies to each.
 func (f *Firewall) loadLocked(nextDeadline func() time.Time) (exists bool, err error) {
-	return f.loadBetweenLocked(nextDeadline, func() error { return f.sock.SetDeadline(nextDeadline()) })
+	return f.loadBetweenLocked(nextDeadline, func() error { return f.sock.SetWriteDeadline(nextDeadline()) })
 }
 
 // errSuperseded aborts a read during which another call read or rebuilt the tables.
@@ -32,7 +32,7 @@ var errSuperseded = errors.New("read or rebuilt by another call")
 // loadBetweenLocked is like loadLocked, but calls pause before each set. pause may release mu: other calls then apply
 // their changes to f.fresh too.
 func (f *Firewall) loadBetweenLocked(nextDeadline func() time.Time, pause func() error) (exists bool, err error) {
-	if err := f.sock.SetDeadline(nextDeadline()); err != nil {
+	if err := f.sock.SetWriteDeadline(nextDeadline()); err != nil {
 		return false, err
 	}
 	gen, err := readGeneration(f.sock)
@@ -73,7 +73,7 @@ func (f *Firewall) resumeLocked(deadline time.Time) error {
 	if f.fresh == nil {
 		return errSuperseded
 	}
-	return f.sock.SetDeadline(deadline)
+	return f.sock.SetWriteDeadline(deadline)
 }
 
 // readLocked reads the tables' elements into fresh, and describes the first damage that it finds. If there is none,
@@ -117,7 +117,7 @@ func (f *Firewall) readLocked(nextDeadline func() time.Time, pause func() error)
 func (f *Firewall) Generation(ctx context.Context) uint32 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.dialLocked() != nil || f.sock.SetDeadline(deadline(ctx)) != nil {
+	if f.dialLocked() != nil || f.sock.SetWriteDeadline(deadline(ctx)) != nil {
 		return 0
 	}
 	gen, err := readGeneration(f.sock)
@@ -186,11 +186,11 @@ func (f *Firewall) elementsLocked(pause func() error) (whole bool, err error) {
 			continue
 		}
 		raw, err := f.conn.GetSetElements(want)
-		if err != nil { // google/nftables hides the cause; another program may have just deleted the table
-			if _, err := f.conn.GetSetByName(d.Table, want.Name); errors.Is(err, unix.ENOENT) {
-				whole = false
-				continue
-			}
+		if errors.Is(err, unix.ENOENT) { // Another program has just deleted the table.
+			whole = false
+			continue
+		}
+		if err != nil {
 			return false, fmt.Errorf("list elements of %s: %w", d.Name(), err)
 		}
 		some, ok := d.Decode(raw)
@@ -217,7 +217,7 @@ func (f *Firewall) Tables(ctx context.Context) ([]string, error) {
 	if err := f.dialLocked(); err != nil {
 		return nil, err
 	}
-	err := f.sock.SetDeadline(deadline(ctx))
+	err := f.sock.SetWriteDeadline(deadline(ctx))
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package nft
 import (
 	"errors"
 	"maps"
+	"os"
 	"slices"
 	"time"
 
@@ -14,7 +15,7 @@ import (
 )
 
 // rebuildLocked replaces the tables with ones that have exactly these elements, and the rules of these features. No
-// frame of a container passes tables that are incomplete.
+// frame of a container on a bridge passes tables that are incomplete.
 func (f *Firewall) rebuildLocked(deadline time.Time, want map[datapath.Element]bool, inUse ruleset.Features) error {
 	els, err := f.encode(slices.Collect(maps.Keys(want)))
 	if err != nil {
@@ -35,7 +36,7 @@ func (f *Firewall) rebuildLocked(deadline time.Time, want map[datapath.Element]b
 	contents := f.contentsLocked(sets, els, flows, rules)
 	err = f.buildAtOnceLocked(deadline, sets, rules, contents)
 	if isTooLarge(err) {
-		err = f.buildInStepsLocked(deadline, sets, rules, contents)
+		err = f.buildInStepsLocked(sets, rules, contents)
 	}
 	if err == nil {
 		f.sets = sets
@@ -83,7 +84,7 @@ func (f *Firewall) contentsLocked(sets map[string]bool, els encodedSets, flows m
 	return list
 }
 
-// queueEmptyTablesLocked appends to the transaction what replaces the tables by ones with empty sets and chains.
+// queueEmptyTablesLocked queues new tables with empty sets and chains, in place of the present ones.
 func (f *Firewall) queueEmptyTablesLocked(sets map[string]bool, rules ruleset.Selection) error {
 	for _, t := range f.rs.Tables {
 		f.conn.AddTable(t) // add the table first, because deleting a missing table would fail
@@ -104,8 +105,10 @@ func (f *Firewall) buildAtOnceLocked(deadline time.Time, sets map[string]bool, r
 }
 
 // buildInStepsLocked is for tables that do not fit into one transaction. Until they are complete, containers on bridges
-// neither send nor receive. If it fails halfway, the next read finds the tables damaged.
-func (f *Firewall) buildInStepsLocked(deadline time.Time, sets map[string]bool, rules ruleset.Selection, contents []piece) error {
+// neither send nor receive. So it goes on after its caller's deadline. If it fails halfway, the next read finds the tables
+// damaged.
+func (f *Firewall) buildInStepsLocked(sets map[string]bool, rules ruleset.Selection, contents []piece) error {
+	nextDeadline := func() time.Time { return time.Now().Add(nftTimeout) }
 	if err := f.queueEmptyTablesLocked(sets, rules); err != nil {
 		return err
 	}
@@ -114,11 +117,11 @@ func (f *Firewall) buildInStepsLocked(deadline time.Time, sets map[string]bool, 
 		f.conn.AddChain(r.Chain)
 		f.conn.AddRule(r)
 	}
-	if err := f.flushLocked(deadline); err != nil {
+	if err := f.flushLocked(nextDeadline()); err != nil {
 		return err
 	}
 	for some := range slices.Chunk(contents, piecesPerStep) {
-		if err := f.commitPiecesLocked(deadline, some); err != nil {
+		if err := f.commitPiecesLocked(nextDeadline(), some); err != nil {
 			return err
 		}
 	}
@@ -126,7 +129,7 @@ func (f *Firewall) buildInStepsLocked(deadline time.Time, sets map[string]bool, 
 		f.conn.FlushChain(r.Chain)
 		f.conn.DelChain(r.Chain)
 	}
-	return f.flushLocked(deadline)
+	return f.flushLocked(nextDeadline())
 }
 
 func (f *Firewall) commitPiecesLocked(deadline time.Time, pieces []piece) error {
@@ -147,11 +150,18 @@ const (
 
 // flowsLocked returns the flows that the policy rules have recorded, by set name. It skips sets of an unexpected type.
 // With an error, it also returns the sets that it has read so far.
-func (f *Firewall) flowsLocked(deadline time.Time) (map[string][]nftables.SetElement, error) {
-	if err := f.sock.SetDeadline(deadline); err != nil {
+func (f *Firewall) flowsLocked(deadline time.Time) (all map[string][]nftables.SetElement, err error) {
+	sock := f.sock
+	if err := sock.SetWriteDeadline(deadline); err != nil {
 		return nil, err
 	}
-	all := map[string][]nftables.SetElement{}
+	timer := time.AfterFunc(time.Until(deadline), func() { _ = sock.Close() }) // That ends a listing, whose error tells.
+	defer func() {
+		if !timer.Stop() {
+			err = os.ErrDeadlineExceeded
+		}
+	}()
+	all = map[string][]nftables.SetElement{}
 	for _, d := range f.rs.Sets {
 		if !d.RecordsFlows() {
 			continue

@@ -1,6 +1,8 @@
 package nft
 
 import (
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -66,17 +68,14 @@ func (f *Firewall) planRefillsLocked(less encodedSets, del []datapath.Element) (
 }
 
 // commitWithRefillLocked is like commitLocked, but flushes and refills the sets in remaining instead of deleting from
-// them. It takes four transactions, of which only the second changes what happens to packets. It changes its arguments.
+// them. It takes four steps, of which only the second changes what happens to packets. It changes its arguments.
 //
 // If it fails halfway, the next read finds elements in a spare set, and the tables are rebuilt with them.
 func (f *Firewall) commitWithRefillLocked(deadline time.Time, less, more, remaining encodedSets, queueLayout func() error) error {
 	f.gen, f.fresh = 0, nil // the flush also undoes changes of other programs, so what was read is obsolete
 
 	// Copy the remaining elements to the spare sets.
-	if err := queueElements(f.rs.Spares, remaining, f.conn.SetAddElements); err != nil {
-		return err
-	}
-	if err := f.flushLocked(deadline); err != nil {
+	if err := f.fillLocked(deadline, f.rs.Spares, remaining); err != nil {
 		return err
 	}
 
@@ -97,7 +96,9 @@ func (f *Firewall) commitWithRefillLocked(deadline time.Time, less, more, remain
 	for l := range remaining {
 		f.conn.FlushSet(f.rs.BySet[l].NFT())
 	}
-	if err := f.commitLocked(deadline, less, more); err != nil {
+	if err := f.commitLocked(deadline, less, more); isTooLarge(err) {
+		return errors.Join(err, f.emptySparesLocked(deadline, remaining))
+	} else if err != nil {
 		return err
 	}
 
@@ -105,12 +106,29 @@ func (f *Firewall) commitWithRefillLocked(deadline time.Time, less, more, remain
 	for l := range remaining {
 		remaining[l] = append(remaining[l], added[l]...)
 	}
-	if err := f.commitLocked(deadline, nil, remaining); err != nil {
+	if err := f.fillLocked(deadline, f.rs.BySet, remaining); err != nil {
 		return err
 	}
+	return f.emptySparesLocked(deadline, remaining)
+}
 
-	// Empty the spare sets.
-	for l := range remaining {
+// fillLocked adds elements in transactions that fit into the smallest socket buffer.
+func (f *Firewall) fillLocked(deadline time.Time, sets map[ruleset.Lookup]ruleset.Set, elements encodedSets) error {
+	for l, all := range elements {
+		for some := range slices.Chunk(all, nftChunk*piecesPerStep) {
+			if err := queueElements(sets, encodedSets{l: some}, f.conn.SetAddElements); err != nil {
+				return err
+			}
+			if err := f.flushLocked(deadline); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (f *Firewall) emptySparesLocked(deadline time.Time, of encodedSets) error {
+	for l := range of {
 		f.conn.FlushSet(f.rs.Spares[l].NFT())
 	}
 	return f.flushLocked(deadline)

@@ -51,7 +51,7 @@ func (f *Firewall) queueRuleLocked(c *nftables.Chain, n int) {
 	f.conn.AddRule(&nftables.Rule{Table: c.Table, Chain: c, Exprs: f.rs.Rules[n].Exprs, UserData: f.rs.Tag(n)})
 }
 
-// queueLayoutLocked appends to the transaction what gives the tables these sets, and the rules of these features.
+// queueLayoutLocked queues the changes after which the tables have these sets, and the rules of these features.
 func (f *Firewall) queueLayoutLocked(inUse ruleset.Features, sets map[string]bool) error {
 	if inUse == f.installed && len(sets) == len(f.sets) {
 		return nil

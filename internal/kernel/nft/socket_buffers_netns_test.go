@@ -17,7 +17,7 @@ func withSmallBuffers(t *testing.T) {
 	t.Cleanup(func() { SocketBuffer = usual })
 }
 
-// allowedPorts returns 2,000 elements for a bridge port, which take about a third of a small buffer.
+// allowedPorts returns 2,000 elements for a bridge port, which take over a third of a small buffer.
 func allowedPorts(number int) (list []datapath.Element) {
 	for port := range uint16(2000) {
 		list = append(list, datapath.Element{Set: datapath.SetFrameInto, Link: fmt.Sprint("p", number), Class: 2, Proto: datapath.TCP, Port: port})

@@ -172,7 +172,7 @@ func (f *Firewall) commitLocked(deadline time.Time, less, more encodedSets) erro
 	// If another program made a change, the table must be read again: this transaction may add only elements that exist
 	// already, and then does not raise the generation.
 	if f.gen != 0 {
-		if err := f.sock.SetDeadline(deadline); err != nil {
+		if err := f.sock.SetWriteDeadline(deadline); err != nil {
 			return err
 		}
 		if gen, err := readGeneration(f.sock); err != nil || gen != f.gen {
@@ -225,7 +225,7 @@ func queueElements(sets map[ruleset.Lookup]ruleset.Set, bySet encodedSets, queue
 }
 
 func (f *Firewall) flushLocked(deadline time.Time) error {
-	if err := f.sock.SetDeadline(deadline); err != nil {
+	if err := f.sock.SetWriteDeadline(deadline); err != nil {
 		return err
 	}
 	return f.conn.Flush()

@@ -30,7 +30,7 @@ const (
 	// tcpFlowTimeout is how long an idle TCP flow is kept. It exceeds the two hours after which Linux sends a
 	// keepalive.
 	tcpFlowTimeout = 3 * time.Hour
-	// tcpAttemptTimeout replaces it after a SYN or a reset, so that a port scan leaves nothing behind.
+	// tcpAttemptTimeout replaces it before the handshake has ended and after a reset, so that a port scan leaves nothing behind.
 	tcpAttemptTimeout = 2 * time.Minute
 	// highPort is the first ephemeral port of Linux by default.
 	highPort = 32768
@@ -137,9 +137,10 @@ var (
 	ip4 = is(protocol, []byte{0x08, 0x00})
 	ip6 = is(protocol, []byte{0x86, 0xdd})
 	// isSYN matches the first segment of a connection: SYN without ACK.
-	isSYN        = tcpFlags(tcpSYN|tcpACK, expr.CmpOpEq, tcpSYN)
-	isSYNOrReset = tcpFlags(tcpSYN|tcpRST, expr.CmpOpNeq, 0)
+	isSYN = tcpFlags(tcpSYN|tcpACK, expr.CmpOpEq, tcpSYN)
 )
+
+func hasFlag(flag byte) []expr.Any { return tcpFlags(flag, expr.CmpOpNeq, 0) }
 
 // policyFrames returns the policy rules of the table bridge weft. Not every kernel tracks connections there. So a frame
 // passes if it is allowed as a request, or if it can be a reply: the request in the other direction is allowed and, as
@@ -340,8 +341,9 @@ func recordFlows(t flowTable) []Rule {
 			v6 := families[i]
 			key := x.key(v6)
 			rs = append(rs,
-				// A connection that is not yet established, or is reset, expires soon.
-				in(x.chain, tcp, isSYNOrReset, ip, isIn(t.tcp(v6), key...), renewIn(t.tcp(v6), key, tcpAttemptTimeout), pass),
+				// A connection expires soon if it is reset, or gets no further than its handshake.
+				in(x.chain, tcp, hasFlag(tcpRST), ip, isIn(t.tcp(v6), key...), renewIn(t.tcp(v6), key, tcpAttemptTimeout), pass),
+				in(x.chain, tcp, hasFlag(tcpSYN), ip, isIn(t.tcp(v6), key...), pass),
 				// Renew a recorded flow. A UDP flow is renewed at most once a minute.
 				in(x.chain, tcp, ip, isIn(t.tcp(v6), key...), renewIn(t.tcp(v6), key, tcpFlowTimeout), pass),
 				in(x.chain, udp, ip, isIn(t.recentUDP(v6), key...), pass),

@@ -53,7 +53,7 @@ func missingNftablesHere() (list []Feature, err error) {
 
 // transact sends one transaction on a socket of its own.
 func transact(queue func(*nftables.Conn)) error {
-	limit := func(c *netlink.Conn) error { return c.SetDeadline(time.Now().Add(probeTimeout)) }
+	limit := func(c *netlink.Conn) error { return c.SetWriteDeadline(time.Now().Add(probeTimeout)) }
 	c, err := nftables.New(nftables.WithSockOptions(limit))
 	if err != nil {
 		return err

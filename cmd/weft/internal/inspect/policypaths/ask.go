@@ -303,7 +303,7 @@ func (x query) askPublished(server Container, l Link, port uint16) matrix.Answer
 	}
 	for _, client := range x.from.containers {
 		for _, own := range client.Links { // The network through which the client sends must agree, if the server is on it.
-			if shared, found := server.linkTo(own.Network); found && a.Allowed && own.Own.Gateway {
+			if shared, found := server.linkTo(own.Network); found && a.Allowed && own.Own.Gateway && !own.isOnLAN() {
 				a = x.ask(x.From, shared.ID)
 			}
 		}
@@ -322,13 +322,17 @@ func (x query) askPublished(server Container, l Link, port uint16) matrix.Answer
 
 // routeNotes names the containers that may leave, but whose default route does not lead there.
 func (x query) routeNotes() (notes []string) {
-	if !x.to.outside.Addr.IsValid() {
+	if !x.to.isOutside() || x.To == "host" {
 		return nil
 	}
 	for _, c := range x.from.containers {
 		waits := func(l Link) bool { return l.Own.DNSAfterRestart == status.DNSOpens }
-		if slices.ContainsFunc(c.Links, waits) && !slices.ContainsFunc(c.Links, Link.hasGateway) {
+		switch {
+		case slices.ContainsFunc(c.Links, Link.hasGateway):
+		case slices.ContainsFunc(c.Links, waits):
 			notes = append(notes, c.Name+" gets the default route for that at its next start")
+		case !slices.ContainsFunc(c.Links, Link.hasRoutes):
+			notes = append(notes, "Docker has given "+c.Name+" no default route, so it may reach only its own subnets")
 		}
 		for _, l := range c.Links {
 			if l.Own.Gateway && l.hasGateway() && !x.outThrough(c, l).Allowed && len(c.Links) > 1 {
