@@ -11,8 +11,11 @@ import (
 	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
-// composeRun matches the end of a name of `docker compose run`. Compose 1 writes underscores.
-var composeRun = lazyregexp.New(`[-_]run[-_][0-9a-f]{12}$`)
+// ofCompose matches the names of the containers that Compose runs once: those of `docker compose run`, for which
+// Compose 1 writes underscores, of a pre_start hook, and of a job.
+//
+// Upstream: Compose 5.8.1: pkg/compose/pre_start.go, getHookContainerName; pkg/compose/jobs.go.
+var ofCompose = lazyregexp.New(`[-_]run[-_][0-9a-f]{12}$|.-pre_start-[0-9]+$|^job-.+-[0-9]+-[0-9a-f]{12}$`)
 
 // samples is so large that the chance to miss one of the generator's some 350 words is below 1e-15.
 const samples = 10_000
@@ -31,7 +34,8 @@ var words = sync.OnceValues(func() (adjectives, surnames map[string]bool) {
 
 // Match reports whether Docker or Compose has generated a container's name.
 func Match(name string) bool {
-	if strings.Contains(name, "run") && composeRun().MatchString(name) { // the first test spares most names the slower one
+	mayBeComposes := strings.Contains(name, "run") || strings.Contains(name, "pre_start") || strings.HasPrefix(name, "job-")
+	if mayBeComposes && ofCompose().MatchString(name) { // the first test spares most names the slower one
 		return true
 	}
 	adjective, surname, ok := strings.Cut(name, "_")
