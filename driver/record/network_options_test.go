@@ -104,6 +104,7 @@ func TestInvalidNetworkOptionsAreRejectedWithAdvice(t *testing.T) {
 			`"com.docker.network.bridge.enable_iccc"`, "mode bridge",
 			`did you mean "com.docker.network.bridge.enable_icc"`, "docs/options.md lists all options",
 		}},
+		{"com.docker.network.bridge.enable_ipv6", "false", []string{"in mode bridge; Docker's drivers ignore unknown options, so remove it"}},
 		{"enable_icc", "true", []string{`did you mean "com.docker.network.bridge.enable_icc"`}},
 		{"gateway_mode_ipv4", "nat", []string{`did you mean "com.docker.network.bridge.gateway_mode_ipv4"`}},
 		{"brigde", "br0", []string{`did you mean "bridge"`}},

@@ -61,6 +61,10 @@ func unknownOption(mode, key, value string, typed bool) error {
 	}
 	slices.Sort(valid)
 	near := input.Nearest(key, valid)
+	isDockers := strings.HasPrefix(key, plugin.OptionPrefix)
+	if isDockers { // The long prefix makes options look alike that have nothing in common.
+		near = input.Within(2, key, valid)
+	}
 	if o, known := optionspec.FindNetworkOption(key); known && !o.Hidden {
 		switch other := strings.Join(o.Modes, ", "); {
 		case !typed:
@@ -73,6 +77,9 @@ func unknownOption(mode, key, value string, typed bool) error {
 	}
 	if near != "" {
 		return fmt.Errorf("option %q is not known in mode %s; did you mean %q? docs/options.md lists all options", Clip(key), mode, near)
+	}
+	if isDockers {
+		return fmt.Errorf("option %q is not known in mode %s; Docker's drivers ignore unknown options, so remove it; docs/options.md lists all options", Clip(key), mode)
 	}
 	return fmt.Errorf("option %q is not known in mode %s; valid are %s", Clip(key), mode, strings.Join(valid, ", "))
 }
