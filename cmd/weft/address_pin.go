@@ -21,25 +21,25 @@ func (p program) addressPin(find func() (string, error)) *cobra.Command {
 		Use:   "pin CONTAINER…|--network NAME",
 		Short: "Make containers keep their addresses before Docker 29",
 		Long: `Makes Docker remember the addresses that running containers have now, as if you had chosen them
-with --ip. Each container restarts once. A Compose service gets ipv4_address in its file, and is
-recreated. The network needs a --subnet. To check that, even a dry run creates and removes a
-container, which never starts. If the command is killed, repeat it.
+with --ip. Each container restarts once. A Compose service also gets ipv4_address in its file.
+The network needs a --subnet. To check that, even a dry run creates and removes a container, which
+never starts. If the command is killed, repeat it.
 
 From Docker 29 on, containers keep their addresses without this command.`,
 		Example: `  sudo weft address pin pihole
   sudo weft address pin --network lan --yes
   sudo weft address pin --undo pihole`,
 	}
-	o := pin.Options{Superuser: p.superuser}
+	var o pin.Options
 	c.Flags().StringVar(&o.Network, "network", "", "only the network with this `name`; without containers, all that are on it")
 	c.Flags().BoolVar(&o.Undo, "undo", false, "let weft choose the addresses again")
-	yes := c.Flags().BoolP("yes", "y", false, "restart or recreate the containers without asking")
+	yes := c.Flags().BoolP("yes", "y", false, "restart the containers without asking")
 	newRunner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, words []string) error {
 		if len(words) == 0 && o.Network == "" {
 			return usageErrorf("pin takes containers, or --network NAME")
 		}
-		o.Containers, o.Sudo = words, p.sudo()
+		o.Containers = words
 		runner := newRunner()
 		o.DryRun = runner.DryRun
 		for {
@@ -74,15 +74,13 @@ func (p program) pinOnce(ctx context.Context, find func() (string, error), o pin
 }
 
 // readPinHost adds Docker and the plugin to the options.
-func (p program) readPinHost(ctx context.Context, find func() (string, error), o *pin.Options) error {
-	client, err := p.dockerClient()
-	if err != nil {
+func (p program) readPinHost(ctx context.Context, find func() (string, error), o *pin.Options) (err error) {
+	if o.Host, err = p.moveOptions(defaultMoveWait); err != nil {
 		return err
 	}
-	if o.Engine, err = client.Query(ctx); err != nil {
+	if o.Engine, err = o.Host.Docker.Query(ctx); err != nil {
 		return err
 	}
-	o.Docker = client
 	socket, err := find()
 	if err != nil {
 		return err
@@ -92,12 +90,12 @@ func (p program) readPinHost(ctx context.Context, find func() (string, error), o
 		return err
 	}
 	if h.Phase != hoststatus.Serving {
-		return fmt.Errorf("the plugin does not serve; `%sweft status` says why", o.Sudo)
+		return fmt.Errorf("the plugin does not serve; `%sweft status` says why", o.Host.Sudo)
 	}
 	o.Networks, o.Pins, o.StateDir = h.Networks, h.Pins, filepath.Dir(socket)
 	o.Endpoints = h.Endpoints
 	o.LANs = doctor.PinnableLANs(o.Engine, h.Networks)
-	o.Send = func(ctx context.Context, order ipam.Order) error {
+	o.Host.Send = func(ctx context.Context, order ipam.Order) error {
 		return p.adviseFor(socket, admin.Post(ctx, socket, admin.PathAddress, order, new(string)))
 	}
 	return nil

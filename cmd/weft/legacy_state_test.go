@@ -171,17 +171,17 @@ func TestLegacyStateKeepsItsSocket(t *testing.T) {
 	}{
 		"former": {func(t *testing.T, lib string) {
 			t.Helper()
-			move(t, legacyGlobalState(t, thisBoot(t)), lib+"/weft")
+			rename(t, legacyGlobalState(t, thisBoot(t)), lib+"/weft")
 		}, "weft.sock"},
 		"restarted": {func(t *testing.T, lib string) {
 			t.Helper()
-			move(t, legacyGlobalState(t, earlierBoot), lib+"/weft")
+			rename(t, legacyGlobalState(t, earlierBoot), lib+"/weft")
 		}, "weft.sock"},
 		"new": {func(*testing.T, string) {}, "weft-global.sock"},
 		"has its own": {func(t *testing.T, lib string) {
 			t.Helper()
-			move(t, legacyGlobalState(t, thisBoot(t)), lib+"/weft")
-			move(t, legacyGlobalState(t, earlierBoot), lib+"/weft-global")
+			rename(t, legacyGlobalState(t, thisBoot(t)), lib+"/weft")
+			rename(t, legacyGlobalState(t, earlierBoot), lib+"/weft-global")
 		}, "weft-global.sock"},
 		"another's": {func(t *testing.T, lib string) {
 			t.Helper()
@@ -190,7 +190,7 @@ func TestLegacyStateKeepsItsSocket(t *testing.T) {
 			p.Must(t, "NetworkDriver.CreateNetwork", bridgeNetwork)
 			p.Stop(t)
 			deleteRecord(t, dir, instanceKey) // Earlier releases did not write the instance record.
-			move(t, dir, lib+"/weft")
+			rename(t, dir, lib+"/weft")
 		}, "weft-global.sock"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -217,7 +217,7 @@ func TestLegacyStateKeepsItsSocket(t *testing.T) {
 	}
 }
 
-func move(t *testing.T, from, to string) {
+func rename(t *testing.T, from, to string) {
 	t.Helper()
 	if err := os.Rename(from, to); err != nil {
 		t.Fatal(err)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,8 +14,12 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/compare"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/terminal"
@@ -25,18 +30,17 @@ func (p program) migrate() *cobra.Command {
 		Use:   "migrate",
 		Short: "Move a Compose project or a network from Docker's drivers to weft, or back",
 		Long: `Moves the bridge and macvlan networks of the Compose project in this directory to weft. It writes
-compose.override.yaml, recreates the containers after asking, and checks the names, TCP ports and
+compose.override.yaml, restarts the containers after asking, and checks the names, TCP ports and
 health checks that worked before. If one fails, it goes back. If the command is killed, repeat it.
 
-Volumes stay, anonymous ones too. Files outside volumes are lost. Stopped services stay stopped.
+The containers keep their files, logs and volumes. Stopped services stay stopped, and no job runs.
 
 With --in-place, weft shows a diff and writes the lines into your own Compose file instead. Prefer
 that: docker compose -f skips an override. Without it, your Compose files do not change. If you have
 an override already, weft writes compose.weft.yaml, and adds a line with COMPOSE_FILE to .env.
 
 With --network, weft moves one bridge, macvlan or ipvlan network that no project owns, such as an
-external one. It restarts the network's containers, recreates none, and edits no file. -o gives
-the network further options.`,
+external one. It edits no file. -o gives the network further options.`,
 		Example: `  sudo weft migrate --in-place
   sudo weft migrate -f prod.yaml -p shop --yes
   sudo weft migrate --network proxy
@@ -44,46 +48,46 @@ the network further options.`,
   sudo weft migrate --undo`,
 		Args: noMigrateArgs,
 	}
-	o := migrate.Options{Env: p.env, Superuser: p.superuser}
+	o := project.Options{Env: p.env}
 	flags := c.Flags()
 	projectFlags(flags, &o)
-	flags.BoolVar(&o.Undo, "undo", false, "go back to Docker's drivers, and remove weft's lines or override")
+	undo := flags.Bool("undo", false, "go back to Docker's drivers, and remove weft's lines or override")
 	flags.BoolVar(&o.InPlace, "in-place", false, "edit the project's own Compose file instead of writing an override")
 	networks := flags.StringArray("network", nil, "move the network with this `name` instead of a project")
 	options := flags.StringArrayP("opt", "o", nil, "with --network: set an option of the network, `KEY=VALUE`")
-	egress := flags.String("egress", "", "`who` publishes ports: engine (default with Traefik or nginx-proxy) or driver")
-	yes := flags.BoolP("yes", "y", false, "recreate or restart the containers without asking")
+	egress := flags.String("egress", "", "`who` publishes ports: engine or driver; by default, driver unless a proxy needs engine")
+	yes := flags.BoolP("yes", "y", false, "restart the containers without asking")
 	pluginName := p.localPluginFlag(c)
-	wait := waitFlag(flags, 2*time.Minute, "how long names and ports may take to work again")
+	wait := waitFlag(flags, defaultMoveWait, "how long names and ports may take to work again")
 	newRunner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if err := checkNetworkFlag(c, *networks); err != nil {
 			return err
 		}
-		changes, err := parseMoveOptions(c, *options, o.Undo)
+		changes, err := parseMoveOptions(c, *options, *undo)
 		if err != nil {
 			return err
 		}
-		o.Wait, o.Egress = *wait, input.Keyword(*egress)
+		o.Egress = input.Keyword(*egress)
 		if !slices.Contains([]string{"", "engine", "driver"}, o.Egress) {
 			return usageErrorf("--egress %s: unknown; choose engine or driver", *egress)
 		}
-		if o.Undo && o.Egress != "" {
+		if *undo && o.Egress != "" {
 			p.printNote("--egress has no effect with --undo.")
 		}
-		o.Sudo = p.sudo()
 		o.DryRun = flags.Lookup("dry-run").Value.String() == "true"
-		if o.Wait <= 0 {
-			return usageErrorf("--wait %v: too short; write a time such as 5m", o.Wait)
+		if *wait <= 0 {
+			return usageErrorf("--wait %v: too short; write a time such as 5m", *wait)
 		}
-		if o.Docker, err = p.dockerClient(); err != nil {
+		if o.Options, err = p.moveOptions(*wait); err != nil {
 			return err
 		}
+		o.Undo = *undo
 		if flags.Changed("plugin") {
 			o.Plugin = flags.Lookup("plugin").Value.String()
 		}
 		var driver networkDriver
-		if !o.Undo {
+		if !*undo {
 			name, err := pluginName()
 			if err != nil {
 				return err
@@ -94,51 +98,76 @@ the network further options.`,
 		}
 		o.Driver = driver.name
 		o.Engine, o.EngineErr = o.Docker.ReadConfig(c.Context())
-		o.Endpoints = p.allEndpoints
-		if len(*networks) > 0 {
-			r := moveRequest{network: (*networks)[0], changes: changes, yes: *yes, socket: driver.socket}
-			return p.migrateNetwork(c.Context(), r, o, newRunner())
+		if len(*networks) == 0 {
+			return p.migrateProject(c.Context(), o, newRunner(), *yes)
 		}
-		plan, err := migrate.NewPlan(c.Context(), o)
-		if layout, ok := errors.AsType[migrate.LayoutError](err); ok {
-			p.printMigration(layout.ByHand)
-		}
-		if err != nil {
-			return err
-		}
-		defer plan.Close()
-		p.printMigration(plan.Describe())
-		runner := newRunner()
-		if !runner.DryRun {
-			if err := p.confirmGrants(c.Context(), plan.Grants(), *yes); err != nil {
-				return err
-			}
-		}
-		if plan.NeedsConsent() {
-			if err := p.confirmPathChanges(c.Context(), *yes, runner.DryRun); err != nil {
-				return err
-			}
-		}
-		if (plan.Recreates() || plan.Edits()) && !*yes && !runner.DryRun {
-			if err := p.confirmMigration(c.Context(), plan); err != nil {
-				return err
-			}
-		}
-		report, err := plan.Run(c.Context(), runner)
-		p.printMigration(report)
-		if !runner.DryRun {
-			p.printMigration(plan.LostRoutes(context.WithoutCancel(c.Context())))
-		}
-		if err == nil && !o.Undo && !runner.DryRun {
-			recordMigration(c.Context(), o.Docker, plan, o.Driver)
-		}
-		return err
+		o.Socket = driver.socket
+		r := move.NetworkRequest{Network: (*networks)[0], Driver: cmp.Or(o.Driver, o.Plugin, create.DefaultPlugin), Egress: o.Egress, Changes: changes}
+		return p.migrateNetwork(c.Context(), o.Options, r, newRunner(), *yes)
 	}
 	return c
 }
 
+// defaultMoveWait is how long names and ports may take to work again after a move.
+const defaultMoveWait = 2 * time.Minute
+
+// moveOptions describes this host for a command that moves containers.
+func (p program) moveOptions(wait time.Duration) (o move.Options, err error) {
+	o = move.Options{Sudo: p.sudo(), UpCommand: project.UpCommand, Wait: wait, Superuser: p.superuser, Endpoints: p.allEndpoints}
+	o.Docker, err = p.dockerClient()
+	return o, err
+}
+
+// migrateProject shows the plan, asks, and runs it.
+func (p program) migrateProject(ctx context.Context, o project.Options, runner steps.Runner, yes bool) error {
+	plan, err := project.NewPlan(ctx, o)
+	if layout, ok := errors.AsType[project.LayoutError](err); ok {
+		p.printMigration(layout.ByHand)
+	}
+	if err != nil {
+		return err
+	}
+	defer plan.Close()
+	p.printMigration(plan.Describe())
+	if err := p.confirmPaths(ctx, plan, yes, runner.DryRun); err != nil {
+		return err
+	}
+	if (plan.Restarts() || plan.Edits()) && !yes && !runner.DryRun {
+		if err := p.confirmMigration(ctx, plan); err != nil {
+			return err
+		}
+	}
+	if !o.Undo && !runner.DryRun {
+		recordMigration(ctx, o.Docker, plan, o.Driver)
+	}
+	release := p.outlastInterrupts()
+	defer release()
+	report, err := plan.Run(ctx, runner)
+	p.printMigration(report)
+	return err
+}
+
+// pathChanger is a plan that may change who reaches whom.
+type pathChanger interface {
+	Grants() []compare.Grant
+	NeedsConsent() bool
+}
+
+// confirmPaths returns nil if a plan changes no path, or if the user agrees at a terminal.
+func (p program) confirmPaths(ctx context.Context, plan pathChanger, yes, dryRun bool) error {
+	if !dryRun {
+		if err := p.confirmGrants(ctx, plan.Grants(), yes); err != nil {
+			return err
+		}
+	}
+	if !plan.NeedsConsent() {
+		return nil
+	}
+	return p.confirmPathChanges(ctx, yes, dryRun)
+}
+
 // projectFlags adds the flags by which Compose selects a project.
-func projectFlags(flags *pflag.FlagSet, o *migrate.Options) {
+func projectFlags(flags *pflag.FlagSet, o *project.Options) {
 	flags.StringArrayVarP(&o.Files, "file", "f", nil, "a Compose `file` of the project, as for docker compose")
 	flags.StringVarP(&o.Project, "project-name", "p", "", "the project's `name`, as for docker compose")
 	flags.StringVar(&o.ProjectDir, "project-directory", "", "the project's `directory`, as for docker compose")
@@ -172,8 +201,8 @@ func (p program) serviceAdminSocket(ctx context.Context) string {
 	return sockets[0]
 }
 
-// recordMigration tells weft uninstall of a project. That takes root and a managed plugin, and the move needs neither.
-func recordMigration(ctx context.Context, client docker.Client, plan *migrate.Plan, driver string) {
+// recordMigration tells weft uninstall of a project. That takes a managed plugin, which the move does not need.
+func recordMigration(ctx context.Context, client docker.Client, plan *project.Plan, driver string) {
 	if plugin, err := client.Manage(ctx, driver); err == nil {
 		_ = plan.Record(pluginStateDir(plugin))
 	}
@@ -210,9 +239,9 @@ func (p program) printMigration(lines []string) {
 }
 
 // confirmMigration returns nil if the user agrees at a terminal.
-func (p program) confirmMigration(ctx context.Context, plan *migrate.Plan) error {
-	if plan.Recreates() {
-		return p.confirmAction(ctx, "Recreate the containers?", "recreate the containers")
+func (p program) confirmMigration(ctx context.Context, plan *project.Plan) error {
+	if plan.Restarts() {
+		return p.confirmAction(ctx, "Move the project?", "move the project")
 	}
 	return p.confirmAction(ctx, "Make these changes?", "make these changes")
 }

@@ -29,7 +29,7 @@ func TestStatusNamesUnfinishedUpdate(t *testing.T) {
 	var out strings.Builder
 	p := program{out: &out, root: t.TempDir(), env: func(string) string { return "" }}
 	dir := p.hostPath(defaultDataRoot)
-	if err := os.CopyFS(dir, os.DirFS("internal/manage/netmove/testdata")); err != nil {
+	if err := os.CopyFS(dir, os.DirFS("internal/manage/move/testdata")); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(filepath.Join(dir, "update-journal.json"), filepath.Join(dir, "weft-migrate-network.json")); err != nil {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -9,8 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/remedy"
@@ -36,7 +34,7 @@ func checkNetworkFlag(c *cobra.Command, networks []string) error {
 }
 
 // parseMoveOptions reads the values of -o.
-func parseMoveOptions(c *cobra.Command, list []string, undo bool) (changes netmove.Changes, err error) {
+func parseMoveOptions(c *cobra.Command, list []string, undo bool) (changes move.Changes, err error) {
 	changes.Options, err = create.ParseOptions("-o", list)
 	switch {
 	case err != nil:
@@ -52,21 +50,13 @@ func parseMoveOptions(c *cobra.Command, list []string, undo bool) (changes netmo
 	return changes, nil
 }
 
-// moveRequest has the arguments of `weft migrate --network` or `weft network update`.
-type moveRequest struct {
-	network     string
-	changes     netmove.Changes
-	update, yes bool
-	socket      string // the plugin's admin socket, if it is known
-}
-
 // migrateNetwork moves or updates a network that no Compose project owns. Its advice suits the plugin's installation.
-func (p program) migrateNetwork(ctx context.Context, r moveRequest, o migrate.Options, runner steps.Runner) error {
+func (p program) migrateNetwork(ctx context.Context, o move.Options, r move.NetworkRequest, runner steps.Runner, yes bool) error {
 	var installation remedy.Installation
-	if r.socket != "" {
-		installation = p.installationAt(r.socket, "")
+	if o.Socket != "" {
+		installation = p.installationAt(o.Socket, "")
 	}
-	report, err := p.moveNetwork(ctx, r, o, runner)
+	report, err := p.moveNetwork(ctx, o, r, runner, yes)
 	for _, line := range report {
 		p.printMigration([]string{installation.Adapt(line)})
 	}
@@ -77,18 +67,14 @@ func (p program) migrateNetwork(ctx context.Context, r moveRequest, o migrate.Op
 }
 
 // moveNetwork shows the plan, asks, and runs it. It returns the lines of the report, also with an error.
-func (p program) moveNetwork(ctx context.Context, r moveRequest, o migrate.Options, runner steps.Runner) ([]string, error) {
-	publish := func(ctx context.Context, words []string) error {
-		_, _, err := p.publishPorts(ctx, func() (string, error) { return r.socket, nil }, words)
+func (p program) moveNetwork(ctx context.Context, o move.Options, r move.NetworkRequest, runner steps.Runner, yes bool) ([]string, error) {
+	o.Publish = func(ctx context.Context, words []string) error {
+		_, _, err := p.publishPorts(ctx, func() (string, error) { return o.Socket, nil }, words)
 		return err
 	}
-	plan, err := netmove.NewPlan(ctx, netmove.Options{
-		Network: r.network, Driver: cmp.Or(o.Driver, o.Plugin, create.DefaultPlugin), Egress: o.Egress, Sudo: o.Sudo,
-		Changes: r.changes, Update: r.update, Socket: r.socket, Publish: publish, PluginNetworks: p.allNetworks,
-		Undo: o.Undo, Wait: o.Wait, Docker: o.Docker, Superuser: o.Superuser,
-		Engine: o.Engine, EngineErr: o.EngineErr, Endpoints: o.Endpoints,
-	})
-	if compose, ok := errors.AsType[netmove.ComposeError](err); ok {
+	r.PluginNetworks = p.allNetworks
+	plan, err := move.NewNetworkPlan(ctx, o, r)
+	if compose, ok := errors.AsType[move.ComposeError](err); ok {
 		p.printMigration(strings.Split(compose.Lines, "\n"))
 	}
 	if err != nil {
@@ -99,21 +85,14 @@ func (p program) moveNetwork(ctx context.Context, r moveRequest, o migrate.Optio
 	if plan.Empty() {
 		return nil, nil
 	}
-	if !runner.DryRun {
-		if err := p.confirmGrants(ctx, plan.Grants(), r.yes); err != nil {
-			return nil, err
-		}
-	}
-	if plan.NeedsConsent() {
-		if err := p.confirmPathChanges(ctx, r.yes, runner.DryRun); err != nil {
-			return nil, err
-		}
+	if err := p.confirmPaths(ctx, plan, yes, runner.DryRun); err != nil {
+		return nil, err
 	}
 	question := "Move the network?"
-	if r.update {
+	if r.Update {
 		question = "Update the network?"
 	}
-	if !r.yes && !runner.DryRun {
+	if !yes && !runner.DryRun {
 		if err := p.confirmAction(ctx, question, plan.Verb()+" the network"); err != nil {
 			return nil, err
 		}

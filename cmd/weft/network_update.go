@@ -3,12 +3,11 @@ package main
 import (
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
@@ -29,7 +28,7 @@ parent, and what the hosts of an overlay must share cannot change. For the polic
 	options := flags.StringArrayP("opt", "o", nil, "set an option, `KEY=VALUE`; KEY= removes it")
 	ipv6 := flags.Bool("ipv6", false, "add IPv6; --ipv6=false removes it")
 	yes := flags.BoolP("yes", "y", false, "restart the containers without asking")
-	wait := waitFlag(flags, 2*time.Minute, "how long names and ports may take to work again")
+	wait := waitFlag(flags, defaultMoveWait, "how long names and ports may take to work again")
 	addressFlags := []string{"subnet", "gateway", "range", "ip-range", "ipam-opt", "parent"} // They exist to be refused with a reason.
 	for _, name := range addressFlags {
 		flags.String(name, "", "")
@@ -49,12 +48,12 @@ parent, and what the hosts of an overlay must share cannot change. For the polic
 		if *wait <= 0 {
 			return usageErrorf("--wait %v: too short; write a time such as 5m", *wait)
 		}
-		r := moveRequest{network: words[0], update: true, yes: *yes}
-		if r.changes.Options, err = create.ParseOptions("-o", *options); err != nil {
+		r := move.NetworkRequest{Network: words[0], Update: true}
+		if r.Changes.Options, err = create.ParseOptions("-o", *options); err != nil {
 			return usageError{err}
 		}
 		if flags.Changed("ipv6") {
-			r.changes.IPv6 = ipv6
+			r.Changes.IPv6 = ipv6
 		}
 		name, err := pluginName()
 		if err != nil {
@@ -65,12 +64,12 @@ parent, and what the hosts of an overlay must share cannot change. For the polic
 		if err != nil {
 			return err
 		}
-		r.socket = driver.socket
-		o := migrate.Options{Driver: driver.name, Wait: *wait, Sudo: p.sudo(), Superuser: p.superuser, Endpoints: p.allEndpoints}
-		if o.Docker, err = p.dockerClient(); err != nil {
+		o, err := p.moveOptions(*wait)
+		if err != nil {
 			return err
 		}
-		return p.migrateNetwork(c.Context(), r, o, newRunner())
+		o.Socket, r.Driver = driver.socket, driver.name
+		return p.migrateNetwork(c.Context(), o, r, newRunner(), *yes)
 	}
 	return c
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 )
 
@@ -25,8 +25,8 @@ network: one that is external, has a name, or spans hosts. A service that has a 
 }
 
 // editingProject completes a command that writes groups into a Compose project. With policies, it also names those.
-func (p program) editingProject(c *cobra.Command, find func() (string, error), policies migrate.Policies) *cobra.Command {
-	o := migrate.Options{Env: p.env, Superuser: p.superuser}
+func (p program) editingProject(c *cobra.Command, find func() (string, error), policies project.Policies) *cobra.Command {
+	o := project.Options{Env: p.env, Superuser: p.superuser}
 	flags := c.Flags()
 	projectFlags(flags, &o)
 	yes := flags.BoolP("yes", "y", false, "edit the files without asking")
@@ -51,15 +51,14 @@ func (p program) editingProject(c *cobra.Command, find func() (string, error), p
 	return c
 }
 
-func (p program) writeGroups(ctx context.Context, o migrate.Options, policies migrate.Policies, runner steps.Runner, yes bool) error {
-	plan, err := migrate.NewGroupPlan(ctx, o, policies)
-	if layout, ok := errors.AsType[migrate.LayoutError](err); ok {
+func (p program) writeGroups(ctx context.Context, o project.Options, policies project.Policies, runner steps.Runner, yes bool) error {
+	plan, err := project.NewGroupPlan(ctx, o, policies)
+	if layout, ok := errors.AsType[project.LayoutError](err); ok {
 		p.printMigration(layout.ByHand)
 	}
 	if err != nil {
 		return err
 	}
-	defer plan.Close()
 	p.printMigration(plan.Describe())
 	if plan.Edits() && !yes && !runner.DryRun {
 		if err := p.confirmAction(ctx, "Make these changes?", "make these changes"); err != nil {

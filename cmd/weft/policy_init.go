@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
@@ -34,27 +34,27 @@ policy file and apply it with weft policy set, which restarts nothing.`,
 	return p.editingProject(c, find, projectPolicies{p, find})
 }
 
-// projectPolicies implements [migrate.Policies] with the plugin.
+// projectPolicies implements [project.Policies] with the plugin.
 type projectPolicies struct {
 	p    program
 	find func() (string, error)
 }
 
-// InEffect implements [migrate.Policies].
-func (s projectPolicies) InEffect(ctx context.Context, network string, vni uint32, ofFile policy.Policy) (migrate.KeptPolicy, error) {
+// InEffect implements [project.Policies].
+func (s projectPolicies) InEffect(ctx context.Context, network string, vni uint32, ofFile policy.Policy) (project.KeptPolicy, error) {
 	if err := s.p.checkPeersNamePolicies(ctx, s.find, network, vni); err != nil {
-		return migrate.KeptPolicy{}, err
+		return project.KeptPolicy{}, err
 	}
 	networks, err := s.p.policies(ctx, s.find, network)
 	if err != nil {
-		return migrate.KeptPolicy{}, err
+		return project.KeptPolicy{}, err
 	}
 	stored, err := s.p.storedPolicies(ctx, s.find, daemon.StoredPolicyRequest{})
 	if err != nil {
-		return migrate.KeptPolicy{}, err
+		return project.KeptPolicy{}, err
 	}
 	if i := slices.IndexFunc(stored, func(x status.StoredPolicy) bool { return waitsUnderStandIn(x, vni) }); i >= 0 {
-		return migrate.KeptPolicy{}, fmt.Errorf("network %s: the policy %s of a removed network may be its own; if so, write `policy_name: %[2]s` "+
+		return project.KeptPolicy{}, fmt.Errorf("network %s: the policy %s of a removed network may be its own; if so, write `policy_name: %[2]s` "+
 			"into its driver_opts; if not, run `%sweft policy forget %[2]s`, which deletes it", network, stored[i].Name, s.p.sudo())
 	}
 	running := slices.IndexFunc(networks, func(n matrix.Network) bool { return n.Name == network })
@@ -71,14 +71,14 @@ func (s projectPolicies) InEffect(ctx context.Context, network string, vni uint3
 			err = fmt.Errorf("network %s: a stored policy has that name, and is not in effect there; "+
 				"if no network needs it, delete it with `%sweft policy forget %[1]s`, and repeat this command", network, s.p.sudo())
 		}
-		return migrate.KeptPolicy{Policy: rules}, err
+		return project.KeptPolicy{Policy: rules}, err
 	}
 	req := daemon.StoredPolicyRequest{Action: daemon.PutProvisionalPolicy, Name: network, Policy: ofFile.String()}
 	store := func(ctx context.Context) error {
 		_, err := s.p.storedPolicies(ctx, s.find, req)
 		return err
 	}
-	return migrate.KeptPolicy{Policy: ofFile, Store: store}, nil
+	return project.KeptPolicy{Policy: ofFile, Store: store}, nil
 }
 
 // waitsUnderStandIn reports whether a policy waits, and the plugin has not learnt the name of its network.
@@ -86,9 +86,9 @@ func waitsUnderStandIn(p status.StoredPolicy, vni uint32) bool {
 	return p.RefusesContainers && (p.Name == terminal.Short(p.Network) || p.Name == fmt.Sprint("vni-", vni))
 }
 
-func (s projectPolicies) ofNetwork(n matrix.Network) (migrate.KeptPolicy, error) {
+func (s projectPolicies) ofNetwork(n matrix.Network) (project.KeptPolicy, error) {
 	if hosts := n.HostsWithOtherPolicy(); len(hosts) > 0 {
-		return migrate.KeptPolicy{}, fmt.Errorf("network %s: has another policy on %s; give all hosts one with `%sweft policy set %[1]s FILE`, and repeat this command",
+		return project.KeptPolicy{}, fmt.Errorf("network %s: has another policy on %s; give all hosts one with `%sweft policy set %[1]s FILE`, and repeat this command",
 			n.Name, strings.Join(hosts, ", "), s.p.sudo())
 	}
 	store := func(ctx context.Context) error {
@@ -100,5 +100,5 @@ func (s projectPolicies) ofNetwork(n matrix.Network) (migrate.KeptPolicy, error)
 		return err
 	}
 	rules, err := policy.Parse(n.Policy)
-	return migrate.KeptPolicy{Policy: rules, Store: store}, err
+	return project.KeptPolicy{Policy: rules, Store: store}, err
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/create"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
@@ -21,7 +21,7 @@ func (p program) checkNetworksGone(e *engine.Engine, plugin *engine.Managed) err
 	var others []engine.Network
 	for _, n := range install.NetworksOf(plugin, e.Networks) {
 		names = append(names, n.Name)
-		if netmove.CanUndo(n, plugin.Name) {
+		if move.CanUndo(n, plugin.Name) {
 			undo = append(undo, p.undoNetworkCommand(n.Name, plugin))
 		} else {
 			others = append(others, n)

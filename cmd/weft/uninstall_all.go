@@ -11,7 +11,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/install"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/datapath"
@@ -95,7 +95,7 @@ func (p program) removePlugin(ctx context.Context, client docker.Client, plugin 
 // checkMovedProjects refuses to remove a plugin, and the command that leads back, while Compose projects need them.
 func (p program) checkMovedProjects(e *engine.Engine, plugin *engine.Managed) error {
 	var names, commands []string
-	for _, project := range migrate.MovedProjects(e, plugin.Name, pluginStateDir(plugin)) {
+	for _, project := range project.MovedProjects(e, plugin.Name, pluginStateDir(plugin)) {
 		names = append(names, project.Name)
 		commands = append(commands, project.Command(p.sudo(), "--undo"))
 	}

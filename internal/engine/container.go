@@ -56,6 +56,7 @@ type ContainerConfig struct {
 	Cmd, Env     []string            `json:",omitempty"`
 	Labels       map[string]string   `json:",omitempty"`
 	ExposedPorts map[string]struct{} `json:",omitempty"`
+	Volumes      map[string]struct{} `json:",omitempty"` // Volumes has the paths as the image and the user spell them.
 	StopTimeout  *int                `json:",omitempty"` // StopTimeout is in seconds, or nil for the default.
 	MacAddress   string              // MacAddress is the fixed MAC address on the first network.
 }

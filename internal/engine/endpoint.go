@@ -37,6 +37,15 @@ func (f FixedAddresses) Has(a netip.Addr) bool {
 	return a.IsValid() && (a == f.IPv4() || a == f.IPv6())
 }
 
+// Set makes an address the fixed one of its family.
+func (f *FixedAddresses) Set(a netip.Addr) {
+	if a.Is4() {
+		f.IPv4Address = a.String()
+	} else {
+		f.IPv6Address = a.String()
+	}
+}
+
 // IPv4 returns the fixed IPv4 address, or the zero value.
 func (f FixedAddresses) IPv4() netip.Addr {
 	a, _ := netip.ParseAddr(f.IPv4Address) // zero after an error

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/internal/engine"
@@ -16,7 +16,7 @@ import (
 
 // Project is a Compose project whose files are on this host.
 type Project struct {
-	migrate.Project
+	project.Project
 	Nameless []string // the containers that lack the alias of their service
 	Stopped  []string // the stopped containers that have lost all networks
 }
@@ -25,9 +25,9 @@ type Project struct {
 func (f *Facts) ReadProjects(ctx context.Context) error {
 	var errs []error
 	for _, labels := range f.Engine.ComposeProjects() {
-		files, ok := migrate.FindProject(labels)
+		files, ok := project.FindProject(labels)
 		if !ok {
-			errs = append(errs, migrate.CheckFileSizes(labels))
+			errs = append(errs, project.CheckFileSizes(labels))
 			continue
 		}
 		p := Project{Project: files}
@@ -61,7 +61,7 @@ func (f *Facts) ReadProjects(ctx context.Context) error {
 func (f Facts) lacksServiceAlias(c engine.Container) bool {
 	return slices.ContainsFunc(f.Engine.Networks, func(n engine.Network) bool {
 		concerned := f.isWeft(n.Driver) || n.Created.After(c.Created)
-		return concerned && n.Labels.ComposeProject == c.Project.Name && migrate.LacksServiceAlias(c, n.Name)
+		return concerned && n.Labels.ComposeProject == c.Project.Name && project.LacksServiceAlias(c, n.Name)
 	})
 }
 
@@ -111,7 +111,7 @@ func (f Facts) repairAdvice(p Project) string {
 	if len(p.Stopped) > 0 {
 		command += " && docker start " + strings.Join(p.Stopped, " ")
 	}
-	return recreateLead + command
+	return command
 }
 
 // recreateLead precedes a command that creates containers again.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -23,7 +23,7 @@ func TestOnlyMigratedProjectIsRepairedByMigrate(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, "compose.yaml"), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		files, ok := migrate.FindProject(engine.ComposeProject{Name: "shop", Dir: dir, Files: []string{"compose.yaml"}})
+		files, ok := project.FindProject(engine.ComposeProject{Name: "shop", Dir: dir, Files: []string{"compose.yaml"}})
 		if !ok {
 			t.Fatal("the project was not found")
 		}

@@ -16,7 +16,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netmanager"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/portreader"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver"
@@ -103,7 +103,7 @@ type Facts struct {
 	running     []engine.Container
 	portReaders portreader.Readers
 	// unfinishedMoves lists the moves of networks that have a journal.
-	unfinishedMoves []netmove.Unfinished
+	unfinishedMoves []move.Unfinished
 	// hasServiceRecords is set if weft has run as a service on this host.
 	hasServiceRecords bool
 	// noNameserver is set if the host has no DNS server.

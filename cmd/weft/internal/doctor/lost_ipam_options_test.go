@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -30,7 +30,7 @@ func TestDroppedOptionsAreWarningIfFileAsksForDHCP(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		files, _ := migrate.FindProject(engine.ComposeProject{Name: "shop", Dir: dir, Files: []string{"a.yaml", "b.yaml"}})
+		files, _ := project.FindProject(engine.ComposeProject{Name: "shop", Dir: dir, Files: []string{"a.yaml", "b.yaml"}})
 		n := engine.Network{ID: "n", Name: "shop_lan", Driver: "second:latest"}
 		n.IPAM.Driver = n.Driver
 		n.Labels.ComposeProject = "shop"

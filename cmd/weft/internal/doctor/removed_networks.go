@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
@@ -25,7 +25,7 @@ import (
 func (f Facts) staleEndpoints(c engine.Container) (stale []engine.Endpoint) {
 	for _, e := range c.Endpoints {
 		exists := slices.ContainsFunc(f.Engine.Networks, func(n engine.Network) bool { return n.ID == e.Network })
-		moves := slices.ContainsFunc(f.unfinishedMoves, func(m netmove.Unfinished) bool { return m.Network == e.NetworkName })
+		moves := slices.ContainsFunc(f.unfinishedMoves, func(m move.Unfinished) bool { return slices.Contains(m.Networks, e.NetworkName) })
 		if e.Network != "" && !exists && !moves && !swarm.IsNetwork(e.Network) {
 			stale = append(stale, e)
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
@@ -30,7 +30,9 @@ func TestContainerOfRemovedNetworkIsReconnectedOnlyIfThatWorks(t *testing.T) {
 		"another subnet":    {func(f *Facts, _ *engine.Container) { f.Engine.Networks[0].IPAM.Config[0].Subnet = "10.1.0.0/24" }, []string{recreate}},
 		"no successor":      {func(f *Facts, _ *engine.Container) { f.Engine.Networks = nil }, []string{"create network lan again; after that, " + reconnect}},
 		"a swarm's network": {func(_ *Facts, c *engine.Container) { c.Endpoints[0].Network = strings.Repeat("z", 25) }, nil},
-		"unfinished move":   {func(f *Facts, _ *engine.Container) { f.unfinishedMoves = []netmove.Unfinished{{Network: "lan"}} }, nil},
+		"unfinished move": {func(f *Facts, _ *engine.Container) {
+			f.unfinishedMoves = []move.Unfinished{{Networks: []string{"lan"}}}
+		}, nil},
 	} {
 		lan := engine.Network{ID: strings.Repeat("b", 64), Name: "lan", Driver: "weft:latest"}
 		lan.IPAM.Config = []engine.Subnet{{Subnet: "10.0.0.0/24"}}

@@ -3,7 +3,7 @@ package doctor
 import (
 	"slices"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/netmove"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 )
 
@@ -14,20 +14,21 @@ func UnfinishedMoves(roots []string) []health.Finding {
 	return checkUnfinishedMoves(f)
 }
 
-// readUnfinishedMoves reads the journals of weft migrate --network.
+// readUnfinishedMoves reads the journals of moves.
 func (f *Facts) readUnfinishedMoves() {
 	for _, root := range f.Roots {
-		move, found, err := netmove.FindUnfinished(root)
+		unfinished, found, err := move.FindUnfinished(root)
 		f.NoteUnread(err)
-		if found && !slices.Contains(f.unfinishedMoves, move) {
-			f.unfinishedMoves = append(f.unfinishedMoves, move)
+		isSame := func(other move.Unfinished) bool { return other.Finish == unfinished.Finish }
+		if found && !slices.ContainsFunc(f.unfinishedMoves, isSame) {
+			f.unfinishedMoves = append(f.unfinishedMoves, unfinished)
 		}
 	}
 }
 
 func checkUnfinishedMoves(f Facts) (list []health.Finding) {
 	for _, move := range f.unfinishedMoves {
-		finding := health.MoveUnfinished.Of("network "+move.Network, "its %s was interrupted, or is still running", move.Action)
+		finding := health.MoveUnfinished.Of(move.Subject, "its %s was interrupted, or is still running", move.Action)
 		advice := move.Finish
 		if move.Reverse != "" {
 			advice += "; or, to go back: " + move.Reverse

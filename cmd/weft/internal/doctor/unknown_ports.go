@@ -65,7 +65,7 @@ func checkUnknownPorts(f Facts) (list []health.Finding) {
 		switch {
 		case !c.State.Running || !slices.ContainsFunc(c.Endpoints, onWeft):
 			continue
-		case compare.ServiceOf(c).PortsKnownByChance(networks, f.Engine.MajorVersion()):
+		case compare.ServiceOf(c, nil).PortsKnownByChance(networks, f.Engine.MajorVersion()):
 			effect = "finds its ports only after some starts, with Docker before 29"
 		case len(c.Ports) == 0:
 			effect = "finds none of its ports"

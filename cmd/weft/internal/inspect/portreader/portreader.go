@@ -19,12 +19,13 @@ var proxyImages = []string{"traefik", "nginx-proxy", "docker-gen"}
 type Service struct {
 	Name, Image string
 	Labels      map[string]string
+	Cmd         []string
 	Env         []string // NAME=VALUE
 }
 
 // ServiceOf describes a container.
 func ServiceOf(c engine.Container) Service {
-	return Service{Name: c.Name, Image: c.Config.Image, Labels: c.Config.Labels, Env: c.Config.Env}
+	return Service{Name: c.Name, Image: c.Config.Image, Labels: c.Config.Labels, Cmd: c.Config.Cmd, Env: c.Config.Env}
 }
 
 func (s Service) hasVariable(name string) bool {
@@ -34,7 +35,7 @@ func (s Service) hasVariable(name string) bool {
 // Reason returns why a service needs Docker to know ports, or "". The proxy may be in another project.
 func (s Service) Reason() string {
 	switch {
-	case slices.Contains(proxyImages, imageName(s.Image)):
+	case slices.Contains(proxyImages, imageName(s.Image)) && !s.servesOnlyLabeled():
 		return "the service " + s.Name + " reads ports from Docker"
 	case s.hasVariable("VIRTUAL_HOST"):
 		return "nginx-proxy reads the ports of " + s.Name + " from Docker"

@@ -48,7 +48,7 @@ type Need struct {
 
 // Needs returns a need for each reader that takes one of a container's exposed ports from Docker.
 func (rs Readers) Needs(c engine.Container) (list []Need) {
-	ports := slices.Concat(exposedPorts(c, "tcp"), exposedPorts(c, "udp"))
+	ports := portsForTraefik(c)
 	if len(ports) == 0 {
 		return nil
 	}
@@ -65,19 +65,25 @@ func (rs Readers) Needs(c engine.Container) (list []Need) {
 	return list
 }
 
-// Reason is like [Service.Reason], and also knows the targets of Prometheus.
+// Reason is like [Service.Reason], and also knows the targets of the host's Prometheus and Traefik.
 func (rs Readers) Reason(c engine.Container) string {
 	if slices.ContainsFunc(rs, func(r reader) bool { return r.scrapes(c) }) {
 		return "Prometheus reads the ports of " + c.Name + " from Docker"
+	}
+	if rs.TraefikOf(c) != "" {
+		return "Traefik reads the ports of " + c.Name + " from Docker"
 	}
 	return ServiceOf(c).Reason()
 }
 
 // scrapes reports whether the reader reaches a container, and has a job that needs its ports.
 func (r reader) scrapes(c engine.Container) bool {
+	return r.reaches(c) && slices.ContainsFunc(r.jobs, func(j scrapeJob) bool { return j.needsPorts(c) })
+}
+
+func (r reader) reaches(c engine.Container) bool {
 	shared := func(e engine.Endpoint) bool { return r.AttachedTo(e.NetworkName) }
-	reaches := r.HostConfig.NetworkMode == "host" || slices.ContainsFunc(c.Endpoints, shared)
-	return reaches && slices.ContainsFunc(r.jobs, func(j scrapeJob) bool { return j.needsPorts(c) })
+	return r.HostConfig.NetworkMode == "host" || slices.ContainsFunc(c.Endpoints, shared)
 }
 
 // exposedPorts returns the sorted ports of EXPOSE, --expose and -p.

@@ -44,7 +44,7 @@ func (sc Scope) readBridgeUse(ctx context.Context, containers []engine.Container
 		return use, err
 	}
 	for _, c := range sc.members(containers) {
-		port := bridgePort{container: c.Name, service: c.service.Name, endpoint: c.Endpoint(name)}
+		port := bridgePort{container: c.Name, endpoint: c.Endpoint(name)}
 		if port.endpoint.Network == "" { // It has never run on this network.
 			continue
 		}

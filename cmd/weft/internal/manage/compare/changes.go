@@ -119,3 +119,16 @@ func (sc Scope) mtuChanges(ctx context.Context, before, after Networks) (list []
 func mtuChange(network string, old, now any) Change {
 	return Change{Subject: "mtu " + network, Text: fmt.Sprintf("the MTU of %s is %v instead of %v", network, now, old), Effect: Harmless}
 }
+
+// PathChangesLast moves the lines that need consent to the end of a plan, next to the question.
+func PathChangesLast(lines []string) []string {
+	var others, changes []string
+	for _, line := range lines {
+		if NeedsConsent(line) {
+			changes = append(changes, line)
+		} else {
+			others = append(others, line)
+		}
+	}
+	return append(others, changes...)
+}

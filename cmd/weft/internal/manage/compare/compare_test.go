@@ -7,11 +7,13 @@ import (
 	"maps"
 	"net/netip"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -101,5 +103,21 @@ func TestInterruptedPredictionFails(t *testing.T) {
 	p, err := Scope{Networks: []string{"shop"}}.Predict(ctx, &Baseline{}, nil, before, after)
 	if fmt.Sprint(err) != "interrupted" {
 		t.Errorf("got %v, %v", p.Notes, err)
+	}
+}
+
+func TestNewSubnetOutsideWiderRuleOpens(t *testing.T) {
+	const rules = "-A DOCKER-USER -d 172.16.0.0/12 -j DROP\n-A DOCKER-USER -d 10.0.0.0/8 -j DROP"
+	scope := Scope{Networks: []string{"shop"}}
+	scope.Rules.List = hostrules.ParseIptables(hostrules.IptablesListing{Program: "iptables", Text: rules})
+	old := Network{ID: "0123456789abcdef", Name: "shop", Driver: "bridge"}
+	old.IPAM.Config = []Pool{{Subnet: "172.18.0.0/16"}}
+	for subnet, want := range map[string]bool{"172.16.0.0/24": false, "10.0.0.0/24": false, "192.168.0.0/24": true} {
+		now := Network{Driver: "weft"}
+		now.IPAM.Config = []Pool{{Subnet: subnet}}
+		got := scope.ruleChanges(nil, Networks{"shop": old}, Networks{"shop": now})
+		if slices.ContainsFunc(got, func(c Change) bool { return c.Effect == Opens }) != want {
+			t.Errorf("%s: got %s", subnet, got)
+		}
 	}
 }

@@ -43,7 +43,7 @@ func (sc Scope) engineChanges(containers []engine.Container, before, after Netwo
 func (sc Scope) hasUnobservedPorts(containers []engine.Container, network string, after Networks) bool {
 	members := sc.members(containers)
 	return slices.ContainsFunc(sc.Services, func(s Service) bool {
-		runs := func(c member) bool { return c.service.Name == s.Name && c.State.Running }
+		runs := func(c member) bool { return c.Name == s.Name && c.State.Running }
 		return s.PublishesOnAll && s.GatewayNetwork(after) == network && !slices.ContainsFunc(members, runs)
 	})
 }

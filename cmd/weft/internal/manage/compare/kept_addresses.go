@@ -9,7 +9,7 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
-// Addresses has the addresses of containers on one network, by replica.
+// Addresses has the addresses of containers on one network, by name.
 type Addresses map[string][]netip.Addr
 
 // addressRule is a rule of the host that tells the containers of a network apart by their addresses.
@@ -31,7 +31,7 @@ func (sc Scope) AddressesToKeep(containers []engine.Container, old, now Network)
 		e := c.Endpoint(old.Name)
 		for _, a := range []netip.Addr{e.IPv4, e.IPv6} {
 			if slices.ContainsFunc(now.Subnets(), func(subnet netip.Prefix) bool { return subnet.Contains(a) }) {
-				kept[c.replica] = append(kept[c.replica], a)
+				kept[c.Name] = append(kept[c.Name], a)
 			}
 		}
 	}
@@ -90,11 +90,11 @@ func (sc Scope) renumberings(containers []engine.Container, before, after Networ
 		for _, c := range sc.runningOn(containers, name) {
 			e := c.Endpoint(name)
 			isRequested := func(a string) bool { return r.subnet.Contains(hostrules.ParsePrefix(a).Addr()) }
-			if seen[c.service.Name] {
-				remedy = fmt.Sprintf("replicas cannot have fixed addresses, so make each replica of %s a service, or take the address out of the rule", c.service.Name)
+			if seen[c.Service] && c.Service != "" {
+				remedy = fmt.Sprintf("replicas cannot have fixed addresses, so make each replica of %s a service, or take the address out of the rule", c.Service)
 				break
 			}
-			seen[c.service.Name] = true
+			seen[c.Service] = true
 			inSubnet := r.subnet.Contains(e.IPv4) || r.subnet.Contains(e.IPv6)
 			if inSubnet && !slices.ContainsFunc(c.service.Attachments[name].Addresses, isRequested) {
 				remedy = fmt.Sprintf("write the subnet %s below ipam, and give each service its present address with ipv4_address or ipv6_address", r.subnet)

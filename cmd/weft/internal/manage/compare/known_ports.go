@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"fmt"
 	"slices"
 )
 
@@ -25,17 +26,27 @@ func (s Service) PortsKnownByChance(networks Networks, dockerMajor int) bool {
 	return dockerMajor < 29 && elsewhere && s.dockerKnowsPorts(networks)
 }
 
-// unknownPorts names the services whose ports a proxy needs, but Docker will no longer know.
+// unknownPorts names the services whose ports a proxy needs, but Docker will no longer know. That closes a path if a
+// Traefik is known to serve one.
 func (sc Scope) unknownPorts(before, after Networks, dockerMajor int) (notes []string) {
 	for _, s := range sc.Services {
-		advice := "Tell the proxy each port, by label or VIRTUAL_PORT: " + s.PortReader
+		var loss string
 		switch {
 		case s.PortReader == "" || !s.dockerKnowsPorts(before):
+			continue
 		case !s.dockerKnowsPorts(after):
-			notes = append(notes, advice+", which will no longer know them.")
+			loss = "which will no longer know them"
 		case s.PortsKnownByChance(after, dockerMajor) && !s.PortsKnownByChance(before, dockerMajor):
-			notes = append(notes, advice+", which before version 29 will know them only after some starts.")
+			loss = "which before version 29 will know them only after some starts"
+		default:
+			continue
 		}
+		if s.Traefik == "" {
+			notes = append(notes, fmt.Sprintf("Tell the proxy each port, by label or VIRTUAL_PORT: %s, %s.", s.PortReader, loss))
+			continue
+		}
+		notes = append(notes, fmt.Sprintf("%sTraefik in %s takes the ports of %s from Docker, %s; "+
+			"first recreate %[3]s with the label traefik.http.services.NAME.loadbalancer.server.port", Closes, s.Traefik, s.Name, loss))
 	}
 	return notes
 }

@@ -40,7 +40,7 @@ var outside = [2]netip.Addr{rtnl.Internet4, rtnl.Internet6}
 // otherInterface stands for an interface on none of a container's networks, such as its own tunnel.
 const otherInterface = "another interface"
 
-// observe returns the state of the running containers that have networks of their own, by replica.
+// observe returns the state of the running containers that have networks of their own, by name.
 func (sc Scope) observe(ctx context.Context, containers []engine.Container, networks Networks) map[string]Observation {
 	published := sc.publishedPorts(ctx)
 	all := map[string]Observation{}
@@ -57,7 +57,7 @@ func (sc Scope) observe(ctx context.Context, containers []engine.Container, netw
 				o.Routes[family] = ""
 			}
 		}
-		all[c.replica] = o
+		all[c.Name] = o
 	}
 	return all
 }

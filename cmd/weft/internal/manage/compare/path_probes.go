@@ -29,7 +29,7 @@ var errUnreachable = errors.New("no longer reaches")
 type Path struct {
 	Network string     `json:"network"`
 	IPv6    bool       `json:"ipv6,omitempty"`
-	Sibling string     `json:"sibling,omitempty"` // a replica
+	Sibling string     `json:"sibling,omitempty"` // a container's name
 	Server  netip.Addr `json:"server,omitzero"`
 }
 
@@ -46,7 +46,7 @@ func pathProbes(running []member, network string, before, after Networks) (list 
 	for i, c := range members {
 		add := func(p Path) {
 			p.Network = network
-			list = append(list, Probe{Replica: c.replica, Path: p})
+			list = append(list, Probe{Replica: c.Name, Path: p})
 		}
 		// A container that sets its own routes, as a VPN client does, may take any time to do so again.
 		ownRoutes := c.service.ManagesRoutes || c.service.Privileged
@@ -56,7 +56,7 @@ func pathProbes(running []member, network string, before, after Networks) (list 
 				continue
 			}
 			if len(members) > 1 {
-				add(Path{IPv6: ipv6, Sibling: members[(i+1)%len(members)].replica})
+				add(Path{IPv6: ipv6, Sibling: members[(i+1)%len(members)].Name})
 			}
 			if leavesHere {
 				add(Path{IPv6: ipv6})

@@ -100,11 +100,11 @@ func (sc Scope) predictPorts(baseline Baseline, containers []engine.Container, a
 				}
 			}
 		}
-		present := baseline.Replicas[c.replica].Ports
+		present := baseline.Replicas[c.Name].Ports
 		if present == nil && before[c.service.GatewayNetwork(before)].ignoresPorts() {
 			present = listeners{}
 		}
-		for _, moved := range portChanges(c.service.Name, present, predicted) {
+		for _, moved := range portChanges(c.Name, present, predicted) {
 			moved.Text += "; write the address before each port, or remove the port"
 			list = append(list, moved)
 		}

@@ -42,13 +42,13 @@ func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Co
 		p.Changes = slices.Concat(sc.networkChanges(before, after), sc.mtuChanges(ctx, before, after), names,
 			sc.predictPorts(*b, containers, after), p.Changes,
 			effects.changes, sc.engineChanges(containers, before, after), sc.renumberings(containers, before, after),
-			sc.zoneChanges(before, after))
+			sc.zoneChanges(before, after), sc.ufwDockerChanges(containers, before, after))
 		p.Notes = append(sc.unknownPorts(before, after, version.Major), effects.notes...)
 	}
 	p.Changes = append(p.Changes, sc.hostRouteChanges(ctx, b, containers, before, after)...)
 	for _, c := range p.Changes {
 		b.Announce(c)
-		isListed := slices.Contains(p.Notes, c.String()) // Replicas have the same changes.
+		isListed := slices.Contains(p.Notes, c.String())
 		if !isListed && !slices.Contains(explained, c.Subject) {
 			p.Notes = append(p.Notes, c.String())
 		}

@@ -16,9 +16,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
-	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
-	"github.com/weftnet/weft/internal/progress"
 )
 
 // ProbeInterval is the pause before each round of probes.
@@ -34,7 +32,7 @@ const (
 // Probe tests one thing that should work after the change as it did before. Without a name, a port or a path, it
 // tests that the container has not failed.
 type Probe struct {
-	Replica string         `json:"replica"`
+	Replica string         `json:"replica"`           // the container's name
 	Name    string         `json:"name,omitempty"`    // a name that the container resolves
 	Port    netip.AddrPort `json:"port,omitzero"`     // a published TCP port of the container
 	Healthy bool           `json:"healthy,omitempty"` // whether its health check must pass
@@ -44,7 +42,7 @@ type Probe struct {
 // errHealthPending means that a health check has no result yet.
 var errHealthPending = errors.New("health check pending")
 
-// run returns what does not work in the probe's container. containers has all of them, by replica.
+// run returns what does not work in the probe's container. containers has all of them, by name.
 func (b Probe) run(ctx context.Context, containers map[string]engine.Container) error {
 	c := containers[b.Replica]
 	switch {
@@ -102,16 +100,16 @@ func nameProbes(running []member, network string) (list []Probe) {
 		next := members[(i+1)%len(members)]
 		for _, alias := range next.Endpoint(network).Aliases {
 			isShortID := len(alias) == 12 && strings.HasPrefix(next.ID, alias)
-			if alias == next.service.Name || !isShortID && alias != next.Name {
-				list = append(list, Probe{Replica: c.replica, Name: alias})
+			if alias == next.Service || !isShortID && (alias != next.Name || next.Service == "") {
+				list = append(list, Probe{Replica: c.Name, Name: alias})
 			}
 		}
 	}
 	return list
 }
 
-// PortProbes returns a probe for each TCP port that has a fixed number on the host.
-func PortProbes(replica string, c engine.Container) (list []Probe) {
+// portProbes returns a probe for each TCP port that has a fixed number on the host.
+func portProbes(c engine.Container) (list []Probe) {
 	for _, port := range sortedKeys(c.HostConfig.PortBindings) {
 		for _, binding := range c.HostConfig.PortBindings[port] {
 			host := binding.HostIP
@@ -123,7 +121,7 @@ func PortProbes(replica string, c engine.Container) (list []Probe) {
 			}
 			addr, err := netip.ParseAddrPort(net.JoinHostPort(host, binding.HostPort))
 			if err == nil && addr.Port() != 0 && strings.HasSuffix(port, "/tcp") {
-				list = append(list, Probe{Replica: replica, Port: addr})
+				list = append(list, Probe{Replica: c.Name, Port: addr})
 			}
 		}
 	}
@@ -135,9 +133,9 @@ func (sc Scope) PassingProbes(ctx context.Context, containers []engine.Container
 	running := slices.DeleteFunc(sc.members(containers), func(c member) bool { return c.State.Status != "running" })
 	var all []Probe
 	for _, c := range running {
-		all = append(all, Probe{Replica: c.replica, Healthy: c.State.Health.Status == "healthy"})
+		all = append(all, Probe{Replica: c.Name, Healthy: c.State.Health.Status == "healthy"})
 		if !before[c.service.GatewayNetwork(before)].ignoresPorts() {
-			all = append(all, PortProbes(c.replica, c.Container)...)
+			all = append(all, portProbes(c.Container)...)
 		}
 	}
 	if sc.Superuser {
@@ -157,7 +155,7 @@ func (sc Scope) PassingProbes(ctx context.Context, containers []engine.Container
 func runProbes(ctx context.Context, probes []Probe, members []member) []error {
 	containers := map[string]engine.Container{}
 	for _, c := range members {
-		containers[c.replica] = c.Container
+		containers[c.Name] = c.Container
 	}
 	results := make([]error, len(probes))
 	var group errgroup.Group
@@ -170,31 +168,6 @@ func runProbes(ctx context.Context, probes []Probe, members []member) []error {
 	}
 	_ = group.Wait() // The errors are in results.
 	return results
-}
-
-// await repeats the probes until all pass.
-func (sc Scope) await(ctx context.Context, probes []Probe) (healthPending bool, err error) {
-	defer progress.Begin(ctx, "waiting up to %v for names, ports and health checks", sc.Wait).End()
-	deadline := time.Now().Add(sc.Wait)
-	for {
-		select {
-		case <-ctx.Done():
-			return false, fmt.Errorf("the check was %w", steps.Interrupted(ctx))
-		case <-time.After(ProbeInterval):
-		}
-		all, err := sc.Docker.ListAndInspect(context.WithoutCancel(ctx), nil, sc.isMember)
-		if err != nil {
-			return false, err
-		}
-		expired := time.Now().After(deadline)
-		healthPending, err = sc.RunProbes(ctx, probes, all, expired)
-		if sc.Dependents != nil {
-			err = cmp.Or(err, sc.Dependents.Round(ctx, all, expired))
-		}
-		if err == nil || expired {
-			return healthPending, err
-		}
-	}
 }
 
 // RunProbes runs one round of probes, and returns the first failure. Once the wait has expired, a health check without

@@ -176,7 +176,7 @@ func (n Network) assumedSubnets() []netip.Prefix {
 
 // portsOf returns the ports that a service publishes through a network, or will once it runs.
 func (sc Scope) portsOf(s Service, name string, containers []engine.Container, n Network) (list []rulediff.Port) {
-	members := slices.DeleteFunc(sc.members(containers), func(c member) bool { return c.service.Name != s.Name })
+	members := slices.DeleteFunc(sc.members(containers), func(c member) bool { return c.Name != s.Name })
 	for _, c := range members {
 		e := c.Endpoint(name)
 		addrs := n.containerAddresses(slices.Concat([]string{e.IPv4.String(), e.IPv6.String()}, s.Attachments[name].Addresses))

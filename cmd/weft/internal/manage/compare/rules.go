@@ -58,8 +58,8 @@ func (sc Scope) matchedBy(containers []engine.Container, network string, r hostr
 		namesIt := func(m hostrules.Match) bool {
 			return m.Prefix.IsSingleIP() && (m.Prefix.Contains(e.IPv4) || m.Prefix.Contains(e.IPv6))
 		}
-		if slices.ContainsFunc(r.Matches, namesIt) && !slices.Contains(services, c.service.Name) {
-			services = append(services, c.service.Name)
+		if slices.ContainsFunc(r.Matches, namesIt) && !slices.Contains(services, c.Name) {
+			services = append(services, c.Name)
 		}
 	}
 	if len(services) == 0 {

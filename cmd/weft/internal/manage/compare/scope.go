@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/dependents"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -21,14 +20,9 @@ import (
 type Scope struct {
 	Networks []string // the names of the networks that may be replaced
 	Services []Service
-	// Identify returns a key that a container keeps when it is recreated, and the name of its service. If it is nil,
-	// both are the container's name.
-	Identify func(engine.Container) (replica, service string)
 	Filter   engine.Filter // lets at least the services' containers pass
 	Undo     bool          // whether the networks move back to Docker's drivers, which no difference prevents
 	Wait     time.Duration // how long names and ports may take to work again
-	// Dependents starts the other containers that have failed because of the move, while Verify waits. It may be nil.
-	Dependents *dependents.Recovery
 
 	Docker    docker.Client
 	Superuser bool // whether the namespaces of containers can be entered
@@ -42,19 +36,14 @@ type Scope struct {
 // member is a container of one of the services.
 type member struct {
 	engine.Container
-	replica string
 	service Service
 }
 
-// members returns those of the containers that belong to the services.
+// members returns those of the containers that are among the services.
 func (sc Scope) members(containers []engine.Container) (list []member) {
 	for _, c := range containers {
-		replica, service := c.Name, c.Name
-		if sc.Identify != nil {
-			replica, service = sc.Identify(c)
-		}
-		if i := slices.IndexFunc(sc.Services, func(s Service) bool { return s.Name == service }); i >= 0 {
-			list = append(list, member{c, replica, sc.Services[i]})
+		if i := slices.IndexFunc(sc.Services, func(s Service) bool { return s.Name == c.Name }); i >= 0 {
+			list = append(list, member{c, sc.Services[i]})
 		}
 	}
 	return list

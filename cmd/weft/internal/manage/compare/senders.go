@@ -38,26 +38,21 @@ func (sc Scope) Senders(ctx context.Context, containers []engine.Container, name
 	return use.senders(name, n.BridgeName()), err
 }
 
-// senders merges the replicas of each service, because they share their options.
+// senders returns the containers that use other addresses.
 func (use bridgeUse) senders(network, bridge string) (list []Sender) {
-	byService := map[string]Sender{}
 	for _, port := range use.ports {
-		s := byService[port.service]
+		var added, routed []netip.Prefix
 		for _, a := range port.added {
-			s.Added = append(s.Added, netip.PrefixFrom(a, a.BitLen()))
+			added = append(added, netip.PrefixFrom(a, a.BitLen()))
 		}
 		isPort := func(hop nettrace.NextHop) bool { return hop.Link == bridge && port.has(hop.Via) }
 		for _, r := range use.routes {
 			if slices.ContainsFunc(r.Hops, isPort) {
-				s.Routed = append(s.Routed, r.To)
+				routed = append(routed, r.To)
 			}
 		}
-		byService[port.service] = s
-	}
-	for _, name := range sortedKeys(byService) {
-		s := byService[name]
-		if len(s.Added)+len(s.Routed) > 0 {
-			list = append(list, Sender{Service: name, Network: network, Added: distinct(s.Added), Routed: distinct(s.Routed)})
+		if len(added)+len(routed) > 0 {
+			list = append(list, Sender{Service: port.container, Network: network, Added: distinct(added), Routed: distinct(routed)})
 		}
 	}
 	return list

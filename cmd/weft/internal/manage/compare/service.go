@@ -10,15 +10,17 @@ import (
 	"github.com/weftnet/weft/internal/plugin"
 )
 
-// Service is a container, or several with the same settings. They need not exist yet.
+// Service is a container, or a service of Compose that has none.
 type Service struct {
 	Name           string
+	Project        string                // the name of its Compose project, if any
 	Attachments    map[string]Attachment // by the network's name; empty if it shares another's network namespace
 	ManagesRoutes  bool                  // whether it has NET_ADMIN
 	Privileged     bool
 	PublishesOnAll bool           // whether it has a published port without a host address
 	Ports          []DeclaredPort // those of its definition, which count while it has no container
 	PortReader     string         // why Docker must know its ports, or ""
+	Traefik        string         // the container of a Traefik that takes its port from Docker now, or ""
 }
 
 // DeclaredPort is a port to publish. Host and Container are numbers or ranges; without Host, the driver chooses.
@@ -31,10 +33,11 @@ type Attachment struct {
 	Addresses       []string
 }
 
-// ServiceOf describes a single container.
-func ServiceOf(c engine.Container) Service {
+// ServiceOf describes a container on a host with these readers of ports.
+func ServiceOf(c engine.Container, readers portreader.Readers) Service {
 	s := Service{
-		Name: c.Name, Attachments: map[string]Attachment{}, PortReader: portreader.ServiceOf(c).Reason(),
+		Name: c.Name, Project: c.Project.Name, Attachments: map[string]Attachment{},
+		PortReader: readers.Reason(c), Traefik: readers.TraefikOf(c),
 		ManagesRoutes: HasNetAdmin(c.HostConfig.CapAdd), Privileged: c.HostConfig.Privileged, PublishesOnAll: c.HostConfig.PublishAllPorts,
 	}
 	for _, e := range c.Endpoints {

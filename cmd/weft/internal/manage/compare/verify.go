@@ -36,9 +36,9 @@ func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 	closing := slices.IndexFunc(list, closes)
 	observed := sc.observe(ctx, containers, networks)
 	for _, c := range sc.members(containers) {
-		if now, found := observed[c.replica]; found {
+		if now, found := observed[c.Name]; found {
 			r.portsUnknown = r.portsUnknown || now.Ports == nil
-			list = append(list, c.service.observedChanges(b.Replicas[c.replica], now)...)
+			list = append(list, c.service.observedChanges(b.Replicas[c.Name], now)...)
 			r.lostPorts = append(r.lostPorts, sc.lostPorts(b, networks, c, now)...)
 		}
 	}
@@ -69,7 +69,7 @@ func (sc Scope) lostPorts(b Baseline, after Networks, c member, now Observation)
 	if sc.Undo || len(moved) == 0 || slices.ContainsFunc(moved, intended) {
 		return nil
 	}
-	for _, change := range portChanges(c.service.Name, b.Replicas[c.replica].Ports, now.Ports) {
+	for _, change := range portChanges(c.Name, b.Replicas[c.Name].Ports, now.Ports) {
 		if change.Effect == Closes && !slices.Contains(b.Announced, change.id()) {
 			lost = append(lost, change.Text)
 		}
@@ -77,14 +77,9 @@ func (sc Scope) lostPorts(b Baseline, after Networks, c member, now Observation)
 	return lost
 }
 
-// Verify checks the started containers, and waits until the probes pass.
-func (sc Scope) Verify(ctx context.Context, b Baseline, probes []Probe) (Result, error) {
-	return sc.VerifyAfter(ctx, b, func(ctx context.Context) (bool, error) { return sc.await(ctx, probes) })
-}
-
-// VerifyAfter is Verify with the caller's own wait. An opening must not last during that, so it looks for those first,
-// and again when all containers run.
-func (sc Scope) VerifyAfter(ctx context.Context, b Baseline, await func(context.Context) (healthPending bool, err error)) (Result, error) {
+// Verify checks the started containers, while the caller waits for its probes. An opening must not last during that
+// wait, so it looks for those first, and again when all containers run.
+func (sc Scope) Verify(ctx context.Context, b Baseline, await func(context.Context) (healthPending bool, err error)) (Result, error) {
 	r, err := sc.Compare(ctx, b)
 	if err != nil {
 		return r, err
@@ -99,16 +94,6 @@ func (sc Scope) VerifyAfter(ctx context.Context, b Baseline, await func(context.
 		return r, fmt.Errorf("the move closed what was open: %s", r.lostPorts[0])
 	}
 	return r, err
-}
-
-// Openings returns what the networks open beyond the announced changes. It needs no running container.
-func (sc Scope) Openings(b Baseline, now Networks) (opened []string) {
-	for _, c := range slices.Concat(sc.networkChanges(b.Networks, now), sc.ruleChanges(nil, b.Networks, now)) {
-		if c.Effect == Opens && !slices.Contains(b.Announced, c.id()) {
-			opened = append(opened, c.Text)
-		}
-	}
-	return opened
 }
 
 // Summary says what was checked.

@@ -91,3 +91,13 @@ func (n Network) ExplicitDefaults() map[string]string {
 	}
 	return options
 }
+
+// CheckEndpointOptions returns the error with which weft would refuse to start a container with these driver options.
+func (n Network) CheckEndpointOptions(options map[string]string) error {
+	raw := map[string]any{}
+	for key, value := range options {
+		raw[key] = value
+	}
+	_, err := record.ParseEndpointOptions(n.Mode(), raw)
+	return err
+}

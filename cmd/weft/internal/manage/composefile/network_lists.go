@@ -1,6 +1,7 @@
 package composefile
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -13,7 +14,8 @@ import (
 func normalizeNetworks(values any) {
 	root, _ := values.(map[string]any)
 	services, _ := root["services"].(map[string]any)
-	for _, value := range services {
+	jobs, _ := root["jobs"].(map[string]any)
+	for _, value := range slices.AppendSeq(slices.Collect(maps.Values(services)), maps.Values(jobs)) {
 		service, _ := value.(map[string]any)
 		list, _ := service["networks"].([]any)
 		names := map[string]any{}
@@ -29,7 +31,7 @@ func normalizeNetworks(values any) {
 }
 
 func isServiceNetworks(path []any) bool {
-	return len(path) == 3 && path[0] == "services" && path[2] == "networks"
+	return len(path) == 3 && (path[0] == "services" || path[0] == "jobs") && path[2] == "networks"
 }
 
 // convert rewrites a list of names as a mapping. A key, unlike an item, must be indented.

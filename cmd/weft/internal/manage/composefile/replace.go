@@ -38,7 +38,7 @@ func Replace(path, before, after string) error {
 		return err
 	}
 	if string(present) != before {
-		return fmt.Errorf("%s was edited while weft ran; repeat this command", path)
+		return fmt.Errorf("%s %w; repeat this command", path, ErrEdited)
 	}
 	var stat syscall.Stat_t
 	if err := syscall.Fstat(int(f.Fd()), &stat); err != nil {

@@ -5,12 +5,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
-	"github.com/weftnet/weft/internal/progress"
-	"github.com/weftnet/weft/internal/supervise"
 )
 
 const (
@@ -53,18 +50,6 @@ func (r *Recovery) Round(ctx context.Context, all []engine.Container, last bool)
 		failure = cmp.Or(failure, r.tend(ctx, d, all, last))
 	}
 	return failure
-}
-
-// Await repeats rounds until all dependents run, or the wait has expired. It serves a caller without checks of its own.
-func (r *Recovery) Await(ctx context.Context, interval, wait time.Duration) {
-	defer progress.Begin(ctx, "waiting for the containers that need the moved ones").End()
-	deadline := time.Now().Add(wait)
-	for len(r.Others) > 0 && supervise.Sleep(ctx, interval) {
-		all, err := r.Docker.ListContainers(ctx)
-		if err != nil || r.Round(ctx, all, false) == nil || time.Now().After(deadline) {
-			return
-		}
-	}
 }
 
 func (r *Recovery) needsDetails(c engine.Container) bool {

@@ -40,8 +40,7 @@ func CheckRecreation(ctx context.Context, client docker.Client, others, moved []
 	for _, c := range slices.Concat(sharers, others) {
 		for _, owner := range moved {
 			if what := boundTo(c, owner); what != "" {
-				return fmt.Errorf("container %s uses %s %s, but is no service of this project; create it again after the move, "+
-					"and to remove it now, with its files outside volumes, type: docker rm -f %[1]s", c.Name, what, owner.Name)
+				return fmt.Errorf("container %s uses %s %s", c.Name, what, owner.Name)
 			}
 		}
 	}

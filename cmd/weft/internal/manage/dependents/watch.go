@@ -57,30 +57,15 @@ func contains(list []engine.Container, c engine.Container) bool {
 }
 
 // DescribeDown names the other containers that ran before the move and do not run now. It returns "" if there is none.
-func (w Watch) DescribeDown(ctx context.Context) string {
-	if len(w.Others) == 0 {
-		return ""
-	}
-	listed, err := w.Docker.ListContainers(ctx)
-	if err != nil {
-		return describeUnknown(err)
-	}
-	return w.DescribeDownIn(ctx, listed)
-}
-
-func describeUnknown(err error) string {
-	return fmt.Sprintf("it is unknown whether the other containers run (%v); check them in docker ps", err)
-}
-
-// DescribeDownIn is [Watch.DescribeDown] for a caller that has just listed all containers of the host.
-func (w Watch) DescribeDownIn(ctx context.Context, listed []engine.Container) string {
+// listed has all containers of the host.
+func (w Watch) DescribeDown(ctx context.Context, listed []engine.Container) string {
 	isDown := func(c engine.Container) bool {
 		_, ran := w.find(c)
 		return ran && !isUp(c)
 	}
 	all, err := w.Docker.InspectListed(ctx, listed, isDown)
 	if err != nil {
-		return describeUnknown(err)
+		return fmt.Sprintf("it is unknown whether the other containers run (%v); check them in docker ps", err)
 	}
 	var down, startable []string
 	for _, o := range w.Others {

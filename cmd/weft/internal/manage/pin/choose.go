@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/engine"
@@ -66,7 +67,7 @@ func (p *Plan) chooseNetworks() (list []status.Network, err error) {
 	}
 	if o.Undo && o.Network != "" && !isName && len(list) == 0 {
 		return nil, fmt.Errorf("--network %s: not found; if Compose has removed it, bring the project up first; `%sweft status pools` lists the pins",
-			o.Network, o.Sudo)
+			o.Network, o.Host.Sudo)
 	}
 	if o.Network != "" && len(list) != 1 {
 		return nil, fmt.Errorf("--network %s: not a local network with weft as driver and --ipam-driver; see docker network ls", o.Network)
@@ -165,7 +166,7 @@ func (p *Plan) noteOlderPins(a address) {
 	for _, pin := range p.options.Pins {
 		if pin.Name == a.Order.Name && pin.Address != a.Order.Address && a.Order.Pool.Contains(pin.Address) {
 			p.notef("%s is also pinned for the name %s. A new container gets it only with --ip. If none needs it, type: %sweft address forget %[1]s",
-				pin.Address, pin.Name, p.options.Sudo)
+				pin.Address, pin.Name, p.options.Host.Sudo)
 		}
 	}
 }
@@ -186,28 +187,19 @@ func (p *Plan) addJobs(c engine.Container, addresses []address) error {
 	if err := checkRestart(c); err != nil {
 		return err
 	}
-	if j.Project.Name != "" {
-		p.addToProject(j)
-		return nil
-	}
-	for _, other := range p.containers {
-		if !other.State.Running || !other.SharesNetworkOf(c) {
-			continue
-		}
-		if err := checkRestart(other); err != nil {
-			return err
-		}
-		j.Sidecars = append(j.Sidecars, other.Name)
-	}
 	if a, found := p.addressLosingMAC(c, j.Addresses); found {
 		if !j.Undo {
-			p.leaveOut(fmt.Errorf("container %s: Docker would forget its --mac-address; run it again with %s %s, and repeat this command",
-				c.Name, a.flag(), a.Order.Address))
+			p.leaveOut(fmt.Errorf("container %s: Docker would forget its --mac-address; run it again with %s %s (Compose: %s), and repeat this command",
+				c.Name, a.flag(), a.Order.Address, project.ServiceAddress{Address: a.Order.Address}.Key()))
 			return nil
 		}
 		p.notef("Docker forgets the --mac-address of %s. To keep it, run the container again without --ip instead.", c.Name)
 	}
-	j.Container = forJournal(c)
+	if j.Project.Name != "" {
+		p.addToProject(j)
+		return nil
+	}
+	j.Container = &c
 	p.jobs = append(p.jobs, j)
 	return nil
 }

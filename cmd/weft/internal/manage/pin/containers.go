@@ -25,7 +25,7 @@ func pinnableAddresses(e engine.Endpoint) []netip.Addr {
 
 // inspect returns containers by name or ID, and the arguments that name none.
 func (p *Plan) inspect(ctx context.Context, names ...string) (list []engine.Container, missing []string, err error) {
-	missing, err = p.options.Docker.Inspect(ctx, engine.Containers, names, &list)
+	missing, err = p.options.Host.Docker.Inspect(ctx, engine.Containers, names, &list)
 	slices.SortFunc(list, func(a, b engine.Container) int { return strings.Compare(a.Name, b.Name) })
 	return slices.CompactFunc(list, func(a, b engine.Container) bool { return a.ID == b.ID }), missing, err
 }

@@ -3,6 +3,7 @@ package pin
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/netip"
@@ -11,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -45,15 +45,16 @@ func hostWithScript(t *testing.T) Options {
 	dir := t.TempDir()
 	o := Options{
 		StateDir: dir, LANs: map[string]bool{"lan": true},
-		Docker: docker.Client{CLI: steps.Program{Name: filepath.Join(dir, "docker"), Dir: dir}},
 		Engine: &engine.Engine{Version: "28.5.2", Containers: []engine.Container{{ID: "1"}, {ID: "2"}, {ID: "3"}}},
-		Send:   func(context.Context, ipam.Order) error { return nil },
 	}
+	o.Host.Docker.CLI = steps.Program{Name: filepath.Join(dir, "docker"), Dir: dir}
+	o.Host.Send = func(context.Context, ipam.Order) error { return nil }
+	o.Host.UpCommand = func(engine.Container) string { return "" }
 	for name, pool := range map[string]string{"lan": "10.0.0.0/24", "back": "10.0.1.0/24"} {
 		o.Engine.Networks = append(o.Engine.Networks, engine.Network{ID: name, Name: name, Scope: "local"})
 		o.Networks = append(o.Networks, status.Network{ID: name, Subnets: []status.Subnet{{Pool: netip.MustParsePrefix(pool)}}})
 	}
-	if err := os.WriteFile(o.Docker.CLI.Name, []byte(dockerScript), 0o700); err != nil {
+	if err := os.WriteFile(o.Host.Docker.CLI.Name, []byte(dockerScript), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	return o
@@ -63,19 +64,28 @@ func hostWithScript(t *testing.T) Options {
 func engineWith(t *testing.T, dir string, containers []string) engine.Client {
 	t.Helper()
 	mux := http.NewServeMux()
-	mux.HandleFunc("/containers/json", func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = fmt.Fprint(w, "[]") // Only trial containers are listed.
+	var listed []any
+	mux.HandleFunc("/containers/json", func(w http.ResponseWriter, r *http.Request) {
+		if strings.Contains(r.URL.RawQuery, trialLabel) {
+			_, _ = fmt.Fprint(w, "[]")
+			return
+		}
+		_ = json.NewEncoder(w).Encode(listed)
 	})
-	mux.HandleFunc("/info", func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, "{}") })
+	mux.HandleFunc("/info", func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(map[string]any{"DockerRootDir": dir, "Containers": len(containers)})
+	})
 	for _, text := range containers {
 		var c engine.Container
 		if err := json.Unmarshal([]byte(text), &c); err != nil {
 			t.Fatal(err)
 		}
+		listed = append(listed, map[string]any{"Id": c.ID, "Names": []string{"/" + c.Name}, "State": "running", "HostConfig": c.HostConfig})
 		inspect := func(w http.ResponseWriter, _ *http.Request) {
 			now := c
+			now.State.Status = "running"
 			if _, err := os.Stat(filepath.Join(dir, "stopped")); err == nil {
-				now.State.Running = false
+				now.State.Status, now.State.Running = "exited", false
 			}
 			_ = json.NewEncoder(w).Encode(now)
 		}
@@ -88,8 +98,8 @@ func engineWith(t *testing.T, dir string, containers []string) engine.Client {
 // transcript plans and runs the command, and returns its output and error.
 func transcript(ctx context.Context, t *testing.T, o Options, fail string, containers ...string) string {
 	t.Helper()
-	o.Docker.Client = engineWith(t, o.Docker.CLI.Dir, containers)
-	o.Docker.CLI.Env = []string{"FAIL=" + fail}
+	o.Host.Docker.Client = engineWith(t, o.Host.Docker.CLI.Dir, containers)
+	o.Host.Docker.CLI.Env = []string{"FAIL=" + fail}
 	p, err := NewPlan(ctx, o)
 	if err != nil {
 		return "refused: " + err.Error()
@@ -109,28 +119,29 @@ func wantTexts(t *testing.T, got string, texts ...string) {
 	}
 }
 
-func TestJournalSurvivesFailedStartDryRunAndRename(t *testing.T) {
+func TestJournalSurvivesFailedConnectAndDryRun(t *testing.T) {
 	o := hostWithScript(t)
-	wantTexts(t, transcript(t.Context(), t, o, "start*", webJSON), "a change is unfinished")
+	failPin := true
+	o.Host.Send = func(_ context.Context, order ipam.Order) error {
+		if order.Do == "unpin" && failPin {
+			return errors.New("the plugin is gone")
+		}
+		return nil
+	}
+	wantTexts(t, transcript(t.Context(), t, o, "*--ip 10.0.0.2 lan web", webJSON), "Undoing", "the change is unfinished")
+	failPin = false
 	dry := o
 	dry.DryRun = true
-	wantTexts(t, transcript(t.Context(), t, dry, ""), "Nothing to do")
+	wantTexts(t, transcript(t.Context(), t, dry, "", webJSON), "did not finish", "Dry run")
 	renamed := strings.Replace(webJSON, "/web", "/old", 1)
-	wantTexts(t, transcript(t.Context(), t, o, "", renamed), "10.0.0.2 of old", "start old", "The earlier command is finished")
-}
-
-func TestFailedSidecarLeavesPin(t *testing.T) {
-	got := transcript(t.Context(), t, hostWithScript(t), "start*side", webJSON, sidecarJSON)
-	if strings.Contains(got, "Undoing") || !strings.Contains(got, "a change is unfinished") {
-		t.Errorf("want a journal and no rollback: %s", got)
-	}
+	wantTexts(t, transcript(t.Context(), t, o, "", renamed), "--ip 10.0.0.2 lan old", "start old", "The earlier command is finished")
 }
 
 func TestInterruptFinishesJob(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	o := hostWithScript(t)
-	o.Send = func(_ context.Context, order ipam.Order) error {
+	o.Host.Send = func(_ context.Context, order ipam.Order) error {
 		if order.Do == "pin" {
 			cancel()
 		}

@@ -38,7 +38,7 @@ func (p *Plan) noteClosingPorts(j *job) {
 		}
 		if ports := p.closingPorts(c); len(ports) > 0 {
 			command := steps.Line("weft", append([]string{"publish", c.Name}, ports...)...)
-			p.notef("Ports of %s close when it stops. To reopen them afterwards, type: %s%s", c.Name, p.options.Sudo, command)
+			p.notef("Ports of %s close when it stops. To reopen them afterwards, type: %s%s", c.Name, p.options.Host.Sudo, command)
 		}
 	}
 }

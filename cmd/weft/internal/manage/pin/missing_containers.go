@@ -28,7 +28,7 @@ func (p *Plan) notContainer(word string) error {
 	o := p.options
 	if slices.ContainsFunc(o.Engine.Networks, func(n engine.Network) bool { return n.HasName(word) }) {
 		o.Network, o.Containers = word, nil
-		return fmt.Errorf("%s: a network, not a container; type: %s%s", word, o.Sudo, steps.Line("weft", o.args(o.Undo)...))
+		return fmt.Errorf("%s: a network, not a container; type: %s%s", word, o.Host.Sudo, steps.Line("weft", o.args(o.Undo)...))
 	}
 	if _, err := netip.ParseAddr(word); err == nil {
 		return fmt.Errorf("%s: an address, not a container; name only the container, or choose its address with --ip (Compose: ipv4_address)", word)
@@ -75,5 +75,5 @@ func (p *Plan) requested(a netip.Addr) bool {
 }
 
 func (p *Plan) unusedPinAdvice(pin poolstatus.Pin) string {
-	return fmt.Sprintf("bring its Compose project up and repeat this command, or type: %sweft address forget %s", p.options.Sudo, pin.Address)
+	return fmt.Sprintf("bring its Compose project up and repeat this command, or type: %sweft address forget %s", p.options.Host.Sudo, pin.Address)
 }

@@ -1,5 +1,5 @@
-// Package pin makes Docker before version 29 store the addresses of containers. It connects a container again with
-// --ip, or has package migrate write the address into a Compose file. The plugin keeps the address from others.
+// Package pin makes Docker before version 29 store the addresses of containers. Package move connects a container
+// again with --ip, and package project writes the address into a Compose file. The plugin keeps it from others.
 //
 // Entry points: NewPlan, Plan.Describe, Plan.Run.
 //
@@ -11,15 +11,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/progress"
-	"github.com/weftnet/weft/internal/safefile"
 	"github.com/weftnet/weft/ipam"
 	"github.com/weftnet/weft/ipam/poolstatus"
 )
@@ -33,17 +31,14 @@ type Options struct {
 	Network    string
 	Undo       bool
 	DryRun     bool
-	Superuser  bool
-	Sudo       string // Sudo precedes the commands that the user is advised to type.
 
-	Docker    docker.Client
+	Host      move.Options
 	Engine    *engine.Engine
 	Networks  []status.Network // Networks, Endpoints and Pins are the plugin's.
 	Endpoints []status.Endpoint
 	Pins      []poolstatus.Pin
-	LANs      map[string]bool                         // LANs has the IDs of the networks on a LAN.
-	StateDir  string                                  // StateDir is the plugin's state directory.
-	Send      func(context.Context, ipam.Order) error // Send has the plugin execute an order.
+	LANs      map[string]bool // LANs has the IDs of the networks on a LAN.
+	StateDir  string          // StateDir is the plugin's state directory.
 }
 
 // args returns the arguments of weft that select the same containers.
@@ -58,16 +53,19 @@ func (o Options) args(undo bool) []string {
 	return append(args, o.Containers...)
 }
 
-// job is the change of one container, or of the services of one Compose project. It is also the journal.
+// job is the change of one container, or of the services of one Compose project. 1.4.0 stored it as its journal.
 type job struct {
 	Undo      bool
 	Addresses []address
-	Container *engine.Container     `json:",omitempty"` // the container to connect again, as it was before
-	Sidecars  []string              `json:",omitempty"` // the running containers that share its network namespace
-	Project   engine.ComposeProject `json:",omitzero"`
+	Container *engine.Container // the container to connect again, as it was before
+	Sidecars  []string          // only in such a journal: the running containers that share its network namespace
+	Project   engine.ComposeProject
 
-	compose *migrate.PinPlan
+	compose *project.PinPlan
 }
+
+// restarts reports whether a job concerns Docker, and not only the plugin.
+func (j *job) restarts() bool { return j.Container != nil || j.compose != nil }
 
 // address is an address of a container.
 type address struct {
@@ -88,35 +86,46 @@ func (a address) flag() string {
 type Plan struct {
 	Resumed bool // Resumed means that the plan only finishes the job of a killed command.
 
-	options    Options
-	locked     safefile.Lock
-	containers []engine.Container
-	hasSubnet  map[subnetKey]bool
-	jobs       []*job
-	notes      []string
-	leftOut    []error // why containers are left out, while the others are changed
-	unusedPins bool    // whether pins remain because their containers are gone
+	options      Options
+	mover        *move.Plan
+	moverResumes bool     // whether the mover has a job from its journal
+	restarted    []string // the mover's lines about the containers of all jobs
+	containers   []engine.Container
+	hasSubnet    map[subnetKey]bool
+	jobs         []*job
+	notes        []string
+	leftOut      []error // why containers are left out, while the others are changed
+	unusedPins   bool    // whether pins remain because their containers are gone
 }
 
-// NewPlan checks the selected containers. It keeps other runs out until [Plan.Close].
+// NewPlan checks the selected containers. It keeps other moves out until [Plan.Close].
 func NewPlan(ctx context.Context, o Options) (*Plan, error) {
 	defer progress.Begin(ctx, "reading the containers and their projects").End()
-	p := &Plan{options: o, hasSubnet: map[subnetKey]bool{}}
-	if err := p.lock(); err != nil {
+	mover, err := move.Open(ctx, o.Host)
+	if err != nil {
 		return nil, err
 	}
-	if err := steps.OrInterrupted(ctx, p.prepare(ctx)); err != nil {
+	p := &Plan{options: o, mover: mover, hasSubnet: map[subnetKey]bool{}}
+	p.moverResumes, err = mover.Resume(ctx, func(t move.Task) bool { return t.Pins != nil })
+	p.Resumed = p.moverResumes
+	if err == nil && !p.Resumed {
+		err = p.prepare(ctx)
+	}
+	if err := steps.OrInterrupted(ctx, err); err != nil {
 		p.Close()
-		return nil, p.withRemedy(err)
+		return nil, err
 	}
 	return p, nil
 }
+
+// Close releases the plan's lock.
+func (p *Plan) Close() { p.mover.Close() }
 
 func (p *Plan) prepare(ctx context.Context) (err error) {
 	if p.containers, err = p.listContainers(ctx); err != nil {
 		return err
 	}
-	if err := p.readJournal(); err != nil {
+	if err := p.readEarlierJournal(); err != nil {
 		return err
 	}
 	if !p.Resumed && !p.unnecessary() {
@@ -132,6 +141,13 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	}
 	for _, j := range p.jobs {
 		p.noteClosingPorts(j)
+		if !j.restarts() {
+			continue
+		}
+		if err := p.mover.Adopt(ctx, p.request(j)); err != nil {
+			return err
+		}
+		p.restarted = append(p.restarted, p.mover.DescribeContainers()...)
 	}
 	return nil
 }
@@ -142,8 +158,8 @@ func (p *Plan) planProjects(ctx context.Context) (err error) {
 		if j.Project.Name == "" {
 			continue
 		}
-		j.compose, err = migrate.NewPinPlan(ctx, p.composeOptions(j))
-		if errors.As(err, new(migrate.UnavailableError)) {
+		j.compose, err = project.NewPinPlan(ctx, p.composeOptions(j))
+		if errors.As(err, new(project.UnavailableError)) {
 			p.leaveOut(err)
 		} else if err != nil {
 			return err
@@ -163,11 +179,10 @@ func (p *Plan) unnecessary() bool {
 	return !p.options.Undo && p.options.Engine.MajorVersion() >= firstWithNames
 }
 
-func (p *Plan) composeOptions(j *job) migrate.PinOptions {
-	o := p.options
-	c := migrate.PinOptions{Project: j.Project, Undo: j.Undo, Args: o.args(o.Undo), Docker: o.Docker, Sudo: o.Sudo, Superuser: o.Superuser}
+func (p *Plan) composeOptions(j *job) project.PinOptions {
+	c := project.PinOptions{Project: j.Project, Undo: j.Undo, Docker: p.options.Host.Docker}
 	for _, a := range j.Addresses {
-		c.Addresses = append(c.Addresses, migrate.ServiceAddress{Service: a.Service, Network: a.Network, Address: a.Order.Address})
+		c.Addresses = append(c.Addresses, project.ServiceAddress{Service: a.Service, Network: a.Network, Address: a.Order.Address})
 	}
 	return c
 }
@@ -180,12 +195,15 @@ func (p *Plan) notef(format string, args ...any) {
 
 // NeedsConsent reports whether the plan changes a container or a file.
 func (p *Plan) NeedsConsent() bool {
-	return slices.ContainsFunc(p.jobs, func(j *job) bool { return j.Container != nil || j.compose != nil })
+	return p.moverResumes || slices.ContainsFunc(p.jobs, (*job).restarts)
 }
 
 // Describe returns the lines that the user reads before agreeing.
 func (p *Plan) Describe() []string {
-	var addresses, projects, restarted []string
+	if p.moverResumes {
+		return p.mover.DescribeContainers()
+	}
+	var addresses, projects []string
 	for _, j := range p.jobs {
 		verb := "Pin"
 		if j.Undo {
@@ -197,14 +215,6 @@ func (p *Plan) Describe() []string {
 		if j.compose != nil {
 			projects = append(projects, j.compose.Describe()...)
 		}
-		if j.Container != nil && j.Container.State.Running {
-			restarted = append(restarted, j.Container.Name)
-			restarted = append(restarted, j.Sidecars...)
-		}
 	}
-	lines := slices.Concat(p.notes, addresses, projects)
-	if len(restarted) > 0 {
-		lines = append(lines, "Containers to restart: "+strings.Join(restarted, ", "))
-	}
-	return lines
+	return slices.Concat(p.notes, addresses, projects, p.restarted)
 }

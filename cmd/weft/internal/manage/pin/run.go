@@ -4,43 +4,106 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/migrate"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
-	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/safefile"
+	"github.com/weftnet/weft/ipam"
 )
 
 // Run carries the jobs out in turn, and returns the lines that report the result. If a job fails, it undoes that one.
+// A job that has begun goes on after Ctrl-C. A rollback would take longer, and might change the address.
 func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, err error) {
+	lasting := context.WithoutCancel(ctx)
+	if p.moverResumes {
+		if report, err = p.mover.Run(lasting, runner); err != nil {
+			return report, err
+		}
+	}
 	for _, j := range p.jobs {
-		if err := p.runJob(ctx, runner, j); err != nil {
-			return nil, p.withRemedy(err)
+		if ctx.Err() != nil {
+			return report, steps.Interrupted(ctx)
+		}
+		lines, err := p.runJob(lasting, runner, j)
+		report = append(report, lines...)
+		if err != nil {
+			return report, err
 		}
 	}
 	if len(p.leftOut) > 0 {
-		return nil, fmt.Errorf("not all containers were included: %w", p.leftOut[0])
+		return report, fmt.Errorf("not all containers were included: %w", p.leftOut[0])
 	}
-	return []string{p.conclusion(runner.DryRun)}, nil
+	return append(report, p.conclusion(runner.DryRun)), nil
 }
 
-// runJob finishes a job that has begun, even after Ctrl-C. A rollback would take longer, and might change the address.
-func (p *Plan) runJob(ctx context.Context, runner steps.Runner, j *job) error {
-	if ctx.Err() != nil {
-		return steps.Interrupted(ctx)
+func (p *Plan) runJob(ctx context.Context, runner steps.Runner, j *job) (report []string, err error) {
+	if !j.restarts() {
+		return nil, runner.Run(ctx, p.sendStep(j))
 	}
-	ctx = context.WithoutCancel(ctx)
-	change, finish := p.steps(j)
-	if err := runner.Run(ctx, change...); err != nil {
-		return err
+	if err := p.mover.Adopt(ctx, p.request(j)); err != nil {
+		return nil, err
 	}
-	return runner.Run(ctx, finish...)
+	return p.mover.Run(ctx, runner)
+}
+
+// sendStep returns the step of a job for an address that the user has chosen.
+func (p *Plan) sendStep(j *job) steps.Step {
+	order := j.Addresses[0].Order
+	order.Do = "pin"
+	if j.Undo {
+		order.Do = "unpin"
+	}
+	return steps.Step{Do: func(ctx context.Context) error { return p.options.Host.Send(ctx, order) }}
+}
+
+// request returns a job as the mover takes it.
+func (p *Plan) request(j *job) (r move.Request) {
+	if j.compose != nil {
+		r = j.compose.Request()
+	} else {
+		r.Subject = "container " + j.Container.Name
+		r.Containers = append([]move.Container{{Container: *j.Container}}, p.stoppedSidecars(j)...)
+	}
+	r.Args = p.options.args(p.options.Undo)
+	r.Pins = &move.Pins{Unpin: j.Undo, Orders: map[string][]ipam.Order{}}
+	for i := range r.Containers {
+		c := &r.Containers[i]
+		for _, a := range j.Addresses {
+			if c.Name == a.Order.Name || j.compose != nil && c.Service == a.Service {
+				r.Pins.Orders[c.ID] = append(r.Pins.Orders[c.ID], a.Order)
+				j.changeEndpoint(c, a)
+			}
+		}
+	}
+	if p.Resumed {
+		r.Begun = true
+		r.CleanUp = append(r.CleanUp, steps.Step{Do: func(context.Context) error { return safefile.Remove(p.earlierJournalPath()) }})
+	}
+	return r
+}
+
+// changeEndpoint makes an address of a container a fixed one, or a dynamic one again.
+func (j *job) changeEndpoint(c *move.Container, a address) {
+	e, isChanged := c.Wanted[a.Network]
+	if !isChanged {
+		e = c.Endpoint(a.Network)
+	}
+	switch {
+	case !j.Undo:
+		e.IPAMConfig.Set(a.Order.Address)
+	case a.Order.Address.Is4():
+		e.IPAMConfig.IPv4Address = ""
+	default:
+		e.IPAMConfig.IPv6Address = ""
+	}
+	c.Wanted = maps.Collect(maps.All(c.Wanted))
+	c.Wanted[a.Network] = e
 }
 
 func (p *Plan) conclusion(dryRun bool) string {
 	o := p.options
 	switch {
-	case len(p.jobs) > 0 && dryRun:
+	case (len(p.jobs) > 0 || p.Resumed) && dryRun:
 		return "Dry run: nothing was changed."
 	case p.Resumed:
 		return "The earlier command is finished."
@@ -55,109 +118,5 @@ func (p *Plan) conclusion(dryRun bool) string {
 	case o.Undo:
 		return "The addresses are no longer pinned."
 	}
-	return "The addresses are pinned. To go back: " + o.Sudo + steps.Line("weft", o.args(true)...)
-}
-
-// steps returns the steps of a job. An address is pinned before its container stops, so that the lease stays. It is
-// unpinned before the container starts, which can then get it again. A failure in finish does not undo change.
-func (p *Plan) steps(j *job) (change, finish []steps.Step) {
-	pin, unpin := p.send(j, "pin"), p.send(j, "unpin")
-	hooks := migrate.PinHooks{BeforeStop: []steps.Step{pin}, BeforeRestore: []steps.Step{unpin}}
-	if j.Undo {
-		hooks = migrate.PinHooks{BeforeStart: []steps.Step{unpin}, BeforeRestore: []steps.Step{pin}}
-	}
-	switch {
-	case j.compose != nil:
-		write, remove := p.journalSteps(j, j.compose.Unfinished)
-		return slices.Concat(write, j.compose.Steps(hooks)), remove
-	case j.Container != nil:
-		write, remove := p.journalSteps(j, func(ctx context.Context) bool { return p.unfinished(ctx, j) })
-		return slices.Concat(write, p.containerSteps(j, hooks)), slices.Concat(p.start(j, j.Sidecars...), remove)
-	}
-	return slices.Concat(hooks.BeforeStop, hooks.BeforeStart), nil
-}
-
-// unfinished reports whether a rollback has left the container of a job detached, or it or a sidecar down.
-func (p *Plan) unfinished(ctx context.Context, j *job) bool {
-	if slices.ContainsFunc(j.Addresses, func(a address) bool { return !p.attached(ctx, j, a.Network) }) {
-		return true
-	}
-	if !j.Container.State.Running {
-		return false
-	}
-	now, missing, err := p.inspect(ctx, append([]string{j.Container.ID}, j.Sidecars...)...)
-	return err != nil || len(missing) > 0 || slices.ContainsFunc(now, func(c engine.Container) bool { return !c.State.Running })
-}
-
-// start starts containers, if that of the job ran before.
-func (p *Plan) start(j *job, names ...string) []steps.Step {
-	if !j.Container.State.Running || len(names) == 0 {
-		return nil
-	}
-	return []steps.Step{p.options.Docker.Step(append([]string{"start"}, names...)...)}
-}
-
-// send returns a step that sends the plugin an order for each address of a job.
-func (p *Plan) send(j *job, operation string) steps.Step {
-	do := func(ctx context.Context) error {
-		for _, a := range j.Addresses {
-			a.Order.Do = operation
-			if err := p.options.Send(ctx, a.Order); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	return steps.Step{Do: do}
-}
-
-// containerSteps connects a container again while it is stopped. A running one would get other interface names.
-func (p *Plan) containerSteps(j *job, hooks migrate.PinHooks) []steps.Step {
-	client, c := p.options.Docker, j.Container
-	stop := []steps.Step{client.Step(slices.Concat([]string{"stop"}, j.Sidecars, []string{c.Name})...)}
-	start := p.start(j, c.Name)
-	before, after := j.endpoints()
-	restore := slices.Concat(stop, p.reconnect(j, before), hooks.BeforeRestore, start, p.start(j, j.Sidecars...))
-	return slices.Concat(hooks.Begin(restore, p.Resumed), stop, p.reconnect(j, after), hooks.BeforeStart, start)
-}
-
-// endpoints returns the endpoints that a job changes, by network.
-func (j *job) endpoints() (before, after map[string]engine.Endpoint) {
-	before = map[string]engine.Endpoint{}
-	for _, a := range j.Addresses {
-		before[a.Network] = j.Container.Endpoint(a.Network)
-	}
-	after = maps.Clone(before)
-	for _, a := range j.Addresses {
-		e, fixed := after[a.Network], a.Order.Address.String()
-		if j.Undo {
-			fixed = ""
-		}
-		if a.Order.Address.Is4() {
-			e.IPAMConfig.IPv4Address = fixed
-		} else {
-			e.IPAMConfig.IPv6Address = fixed
-		}
-		after[a.Network] = e
-	}
-	return before, after
-}
-
-// reconnect replaces endpoints of a stopped container. Docker ignores the settings for a network that it still has.
-//
-// Upstream: Docker 20.10.24, 29.6.0: daemon/container_operations.go, updateNetworkSettings.
-func (p *Plan) reconnect(j *job, endpoints map[string]engine.Endpoint) (list []steps.Step) {
-	client, name := p.options.Docker, j.Container.Name
-	for _, network := range slices.Sorted(maps.Keys(endpoints)) {
-		disconnect := client.Step("network", "disconnect", network, name)
-		disconnect.Skip = func(ctx context.Context) bool { return !p.attached(ctx, j, network) }
-		list = append(list, disconnect, client.ConnectStep(name, endpoints[network]))
-	}
-	return list
-}
-
-// attached reports whether the container of a job is known to have a network.
-func (p *Plan) attached(ctx context.Context, j *job, network string) bool {
-	now, _, _ := p.inspect(ctx, j.Container.ID) // After an error, the list is empty.
-	return slices.ContainsFunc(now, func(c engine.Container) bool { return c.AttachedTo(network) })
+	return "The addresses are pinned. To go back: " + o.Host.Sudo + steps.Line("weft", o.args(true)...)
 }

@@ -28,7 +28,7 @@ func (p *Plan) acceptsAddress(ctx context.Context, a address, image string) (boo
 		return accepted, nil
 	}
 	ctx = context.WithoutCancel(ctx) // Ctrl-C must not leave the container behind.
-	cli := p.options.Docker.CLI
+	cli := p.options.Host.Docker.CLI
 	id, err := cli.Output(ctx, "create", "--label", trialLabel, "--network", a.Network, "--entrypoint", "true", image)
 	if err != nil {
 		return false, fmt.Errorf("check whether network %s has a subnet: %w", a.Network, err)
@@ -43,10 +43,10 @@ func (p *Plan) acceptsAddress(ctx context.Context, a address, image string) (boo
 
 // removeTrialContainers also removes those of a killed command.
 func (p *Plan) removeTrialContainers(ctx context.Context) error {
-	ids, err := p.options.Docker.IDs(ctx, engine.Containers, map[string][]string{"label": {trialLabel}, "status": {"created"}})
+	ids, err := p.options.Host.Docker.IDs(ctx, engine.Containers, map[string][]string{"label": {trialLabel}, "status": {"created"}})
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	_, err = p.options.Docker.CLI.Output(ctx, append([]string{"rm", "--volumes"}, ids...)...)
+	_, err = p.options.Host.Docker.CLI.Output(ctx, append([]string{"rm", "--volumes"}, ids...)...)
 	return err
 }

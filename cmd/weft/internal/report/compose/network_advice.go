@@ -68,6 +68,9 @@ func FlagsAsYAML(clause string) string {
 // SaveFiles is the warning before a command that creates containers again.
 const SaveFiles = saveFilesExcept + "volumes)"
 
+// SaveNamedVolumes is the warning before docker compose down, which also detaches anonymous volumes.
+const SaveNamedVolumes = saveFilesExcept + "named volumes)"
+
 const saveFilesExcept = "save what you need (recreating deletes the containers' files, except those in "
 
 // RecreateAdvice says how to apply a change of a network. It avoids down, which detaches anonymous
@@ -76,7 +79,7 @@ func RecreateAdvice(version string) string {
 	if RecreatesNetworks(version) {
 		return SaveFiles + ", then run docker compose up -d --force-recreate"
 	}
-	return fmt.Sprintf("%snamed volumes), then run %s down && %[2]s up -d", saveFilesExcept, Program(version))
+	return fmt.Sprintf("%s, then run %s down && %[2]s up -d", SaveNamedVolumes, Program(version))
 }
 
 // RecreatesNetworks reports whether `up --force-recreate` of a version of Compose applies a network's changed options.
