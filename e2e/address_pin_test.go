@@ -111,7 +111,7 @@ func TestPinnedContainersKeepAddresses(t *testing.T) {
 	p.write(t, "compose.yaml", file+fmt.Sprintf(pinnedNetworks, harness.Driver))
 	p.compose(t, "up", "-d")
 	check := watchAddresses(t, e, names...)
-	p.pin(t, "--yes "+strings.Join(names, " "), "Files outside volumes are lost", "The addresses are pinned")
+	p.pin(t, "--yes "+strings.Join(names, " "), "Your next up recreates", "The addresses are pinned")
 	check("after the command")
 	p.pin(t, "--network leased", "Nothing to do")
 	if strings.Contains(router.Log(t), "DHCPRELEASE") {
@@ -221,17 +221,21 @@ func pinServiceWithFaults(t *testing.T, p composeProject) {
 `, harness.Image) + fmt.Sprintf(pinnedNetworks, harness.Driver)
 	p.write(t, "compose.yaml", file)
 	p.compose(t, "up", "-d")
+	ids := p.e.Must(t, "ps", "-q")
 	unchanged := func() {
 		t.Helper()
+		if got := p.e.Must(t, "ps", "-q"); got != ids {
+			t.Fatalf("the containers are %s, want %s", got, ids)
+		}
 		if got, err := os.ReadFile(filepath.Join(p.dir, "compose.yaml")); string(got) != file {
 			t.Fatalf("the file: %s, %v", got, err)
 		}
 	}
 	p.pin(t, "--yes --network shop_default", "2 replicas", "exit status 1")
-	p.intercepting(t, "*'up -d'*", "grep -q ipv4_address compose.yaml && exit 1").pin(t, "--yes app", "Undoing", "exit status 1")
+	p.intercepting(t, "'start '*", "grep -q ipv4_address compose.yaml && exit 1").pin(t, "--yes app", "Undoing", "exit status 1")
 	unchanged()
 	check := watchAddresses(t, p.e, "app")
-	p.intercepting(t, "*'up -d'*", killPin).pin(t, "--yes app", "Containers to recreate: app, vpn")
+	p.intercepting(t, "'start '*", killPin).pin(t, "--yes app", "Your next up recreates app, vpn", "Containers to restart: app, vpn")
 	p.pin(t, "--yes app", "did not finish", "<nil>")
 	check("after a kill")
 	p.e.Sees(t, p.e.LAN.Client, p.e.Address(t, "app", "leased")+":81", p.e.Must(t, "inspect", "-f", "{{.Config.Hostname}}", "vpn"))

@@ -31,6 +31,16 @@ const (
 	externalLAN = "name: lan, external: true"
 )
 
+// useNewestCompose gives the project's engine the Compose of hack/docker-compose.sh.
+func (p composeProject) useNewestCompose(t *testing.T) {
+	t.Helper()
+	program, err := exec.Command("../hack/docker-compose.sh").Output()
+	if err != nil {
+		t.Fatalf("hack/docker-compose.sh: %v", err)
+	}
+	p.useCompose(t, strings.TrimSpace(string(program)))
+}
+
 // upWeb creates the container web anew from a hookedService, and returns what Compose has printed.
 func (p composeProject) upWeb(t *testing.T, hooks, settings, network string) (string, error) {
 	t.Helper()
@@ -56,13 +66,9 @@ func (p composeProject) startsAfterHooks(t *testing.T, address, settings, networ
 func TestServiceWithFixedAddressStartsAfterItsHooks(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "Compose 5 with pre_start hooks")
-	program, err := exec.Command("../hack/docker-compose.sh").Output()
-	if err != nil {
-		t.Fatalf("hack/docker-compose.sh: %v", err)
-	}
 	e, _ := newSwitchedHost(t)
 	p := composeProjectOn(t, e, "shop")
-	p.useCompose(t, strings.TrimSpace(string(program)))
+	p.useNewestCompose(t)
 	router := e.LAN.DHCPHost(t)
 	routerReserves := func(t *testing.T, mac, address string) {
 		t.Helper()

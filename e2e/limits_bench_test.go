@@ -81,6 +81,9 @@ var limitedBenchmarks = []struct {
 		limit.AtMost(5, "processor time: network update, against docker restart"),
 		limit.AtMost(3, "processor time: doctor with 1,000 NAT rules, against none"),
 	}},
+	{"migrate", BenchmarkMigrateDowntime, []limit.Limit{
+		limit.AtMost(2, migrateDowntime),
+	}},
 	{"overlay", BenchmarkOverlayThroughput, []limit.Limit{
 		limit.AtLeast(0.9, "overlay: TCP between hosts"),
 	}},

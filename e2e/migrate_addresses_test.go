@@ -183,8 +183,7 @@ func allowAddressesInKilledOverride(u advisee) {
 
 func restoreRouteAfterRollback(u advisee) {
 	u.startsSendersProject()
-	u.write(u.t, "compose.override.yaml", fmt.Sprintf("services:\n  web: {%[1]s}\n  vpn: {%[1]s}\n", sameMAC()))
-	out := u.answers("y", "--in-place")
+	out := advisee{u.failingOnWeft(u.t), u.t}.answers("y", "--in-place")
 	u.reads(out, "Undoing the steps above")
 	u.restoresRoute(out, "To restore")
 	u.reads(u.types("cat compose*.yaml; ip route show "+vpnClients), "dev br-", "!allowed_addresses")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
@@ -120,8 +119,7 @@ func TestMigrateAdviceLeadsOn(t *testing.T) {
 	runAdviceCases(t, []adviceCase{
 		{"arguments", followOmittedArguments},
 		{"containers", followContainerRefusals},
-		{"subnet", followSubnetOfOutsider},
-		{"image", followImageRefusal},
+		{"subnet", moveKeepsSubnetOfOutsider},
 		{"stopped", followStoppedProject},
 		{"again", followSecondMove},
 		{"variables", followVariables},
@@ -130,7 +128,7 @@ func TestMigrateAdviceLeadsOn(t *testing.T) {
 		{"listed", undoEditedListedOverride},
 		{"macvlan", followIgnoredPorts},
 		{"names", followLostNames},
-		{"pasted", followStoppedRollback},
+		{"pasted", rollBackPastedLines},
 		{"sudo", followSudo},
 		{"removed", followRemovedPlugin}, // It must be the last.
 	})
@@ -155,36 +153,11 @@ func followOmittedArguments(u advisee) {
 
 func followContainerRefusals(u advisee) {
 	const migrate = "weft migrate" + oddArguments
-	const db = " $(docker ps -aqf name=db)"
 	u.startsOddProject()
-	u.types("docker pause" + db)
+	u.types("docker pause $(docker ps -aqf name=db)")
 	u.follows(u.isRefused(migrate), "is paused; type:")
-	u.types("docker network create 'by hand' && docker network connect 'by hand'" + db)
-	u.follows(u.isRefused(migrate), "would lose the network .*type:")
-	u.types(`sed -i 's/db: {/&labels: {a: one}, /' Ann*`)
-	u.follows(u.isRefused(migrate), "the label a.*type:")
-	u.types("sed -i 's/a: one/a: two/' Ann* && docker stop" + db)
-	u.follows(u.isRefused(migrate), "the label a.*type:")
-	u.types("docker start" + db)
-
-	u.e.Run(u.t, "guest", "--network", "shop_default", "--network-alias", "visitor")
-	out := u.isRefused(migrate)
-	u.follows(out, "first type:")
 	u.types(migrate)
-	u.follows(out, "after the move, type:")
-	u.types("weft explain app visitor:80")
 	u.worksOn(harness.Driver)
-}
-
-func followImageRefusal(u advisee) {
-	u.types("docker create --name base " + harness.Image + " && docker commit base own && docker tag own kept")
-	u.write(u.t, "compose.yaml", strings.Replace(advisedProject, harness.Image, "own", 1))
-	u.startsOddProject()
-	for i, pattern := range []string{"to keep the present one:", "for the newer image, first type:"} {
-		u.types(fmt.Sprintf("docker commit --change 'LABEL version=%d' base own", i))
-		u.follows(u.isRefused("weft migrate"+oddArguments), pattern)
-		u.types("weft migrate --dry-run" + oddArguments)
-	}
 }
 
 func followStoppedProject(u advisee) {
@@ -212,7 +185,7 @@ func followSecondMove(u advisee) {
 
 func followVariables(u advisee) {
 	const sudo = `sudo() { export "${1#--preserve-env=}=prod"; shift; "$@"; }; ` // A test host may lack the real one.
-	u.types("sed -i s/:-test// compose.yaml && mv compose.yaml 'my shop.yaml'")
+	u.write(u.t, "my shop.yaml", advisedProject+"networks: {default: {labels: [stage=$HOST_NAME]}}\n")
 	const list = "export COMPOSE_FILE='my shop.yaml'; "
 	u.types(list + "export HOST_NAME=prod; compose up -d")
 	out := u.types(list + sudo + u.advice(u.isRefused(list+"weft migrate"), "pass them on:"))
@@ -234,17 +207,14 @@ sudo() (
 `
 
 func followDroppedEnvironment(u advisee) {
-	u.types(`sed -i 's/hostname: \("[^"]*"\)/environment: {NAME: \1}/' compose.yaml`)
+	u.types("sed -i 's/:-test/:?missing/' compose.yaml")
 	u.types(sudoWithoutCompose + "compose up -d")
 	for _, c := range []struct{ change, advice string }{
-		{"true", "if it comes from a variable or ~, use sudo -E"},
-		{"sed -i 's/:-test/:?missing/' compose.yaml", "if sudo dropped a variable, use sudo -E"},
+		{"true", "if sudo dropped a variable, use sudo -E"},
 		{"mkdir -p root/cli-plugins && ln -s /bin/false root/cli-plugins/docker-compose", "use sudo -E if only your user has it"},
 	} {
 		u.types(c.change)
-		if out := u.isRefused(sudoWithoutCompose + "sudo weft migrate"); !strings.Contains(out, c.advice) {
-			u.t.Fatalf("no %q in:\n%s", c.advice, out)
-		}
+		u.reads(u.isRefused(sudoWithoutCompose+"sudo weft migrate"), c.advice)
 		u.types(sudoWithoutCompose + "sudo -E weft migrate")
 		u.worksOn(harness.Driver)
 		u.types(sudoWithoutCompose + "sudo -E weft migrate --undo")
@@ -289,9 +259,9 @@ func followIgnoredPorts(u advisee) {
 }
 
 func followSudo(u advisee) {
-	// The user can use Docker and read the project, but not write to its directory.
-	const user = `setpriv --reuid=65534 --inh-caps=+dac_read_search --ambient-caps=+dac_read_search "$0" `
+	// The user can use Docker, but not read its data directory.
+	const user = `setpriv --reuid=65534 "$0" `
 	u.types(`weft migrate && compose up -d && chmod 666 "${DOCKER_HOST#unix://}"`)
-	u.follows(u.isRefused(user+"migrate --undo --yes"), "needs root, so type: sudo")
+	u.follows(u.isRefused(user+"migrate --undo --yes"), "needs root.*type: sudo")
 	u.worksOn("bridge")
 }

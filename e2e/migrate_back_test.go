@@ -13,7 +13,7 @@ import (
 
 func TestMigrateHasWaysBack(t *testing.T) {
 	t.Parallel()
-	harness.OnlyNightly(t, "rarer ways back; in make test-all, see TestMigrateKeepsVolumesThroughKillUndoAndRollback")
+	harness.OnlyNightly(t, "rarer ways back; in make test-all, see TestMigrateKeepsContainersThroughKillUndoAndRollback")
 	runAdviceCases(t, []adviceCase{
 		{"skipped", repairSkippedOverride},
 		{"edited", undoEditedOverrideWithDisabledPlugin},
@@ -116,10 +116,8 @@ func followLostNames(u advisee) {
 
 	u.types(disconnect)
 	failing := advisee{u.interfering(u.t, "exit 1"), u.t}
-	out := failing.isRefused("weft migrate")
+	failing.isRefused("weft migrate")
 	u.worksOn(harness.Driver)
-	u.follows(out, "to remove it, type:")
-	u.worksOn("bridge")
 }
 
 func followRemovedPlugin(u advisee) {
@@ -130,16 +128,12 @@ func followRemovedPlugin(u advisee) {
 	u.worksOn("bridge")
 }
 
-func followStoppedRollback(u advisee) {
+func rollBackPastedLines(u advisee) {
 	u.types("compose up -d")
 	u.write(u.t, "compose.yaml", advisedProject+"networks: {default: {driver: '"+harness.Driver+"'}}\n")
-	const open = `sed -i "s/'}}/', driver_opts: {com.docker.network.bridge.gateway_mode_ipv4: nat-unprotected}}}/" compose.yaml`
-	out := advisee{u.interfering(u.t, open), u.t}.isRefused("weft migrate")
-	u.advice(out, "weft cannot move shop_default back")
-	if running := u.e.Must(u.t, "ps", "-q"); running != "" || strings.Contains(out, " up -d --no") {
-		u.t.Fatalf("the open project was started:\n%s", out)
-	}
-	u.write(u.t, "compose.yaml", advisedProject)
-	u.follows(out, "stays stopped.*and type:")
+	const open = `s/"driver":/"driver_opts":{"com.docker.network.bridge.gateway_mode_ipv4":"nat-unprotected"},&/`
+	out := advisee{u.misleadingCompose(u.t, open), u.t}.isRefused("weft migrate")
+	moving, _, _ := strings.Cut(out, "Undoing the steps above")
+	u.reads(moving, "!docker start")
 	u.worksOn("bridge")
 }

@@ -42,7 +42,7 @@ networks:
 `
 
 const ordinaryProject = `services:
-  web: {image: %[1]q, ports: ["8080:80"], labels: [traefik.enable=true], networks: [front, data]}
+  web: {image: %[1]q, ports: ["8080:80"], environment: [VIRTUAL_HOST=shop.test], networks: [front, data]}
   job: {image: %[1]q, ports: ["8081-8082:80-81", "127.0.0.1:53:53/udp", "82", "[::]:83:83", "0.0.0.0:84:84"], networks: [back, data]}
   six: {image: %[1]q, ports: ["8086:80"], networks: [six]}
   db: {image: %[1]q, ports: ["5432:80"], networks: [data]}
@@ -192,10 +192,10 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 		if after := interfacesOf(t, e, "wg"); err != nil || after != before {
 			t.Fatalf("got %v and\n%swant\n%s%s", err, after, before, out)
 		}
-		plan, _, _ := strings.Cut(out, "Containers to recreate")
+		plan, _, _ := strings.Cut(out, "\n+ ")
 		renamed := !strings.Contains(interfacesOf(t, e, "vpn-named-1"), "lan ")
 		changesVPN := regexp.MustCompile(`(Changes|Opens): .* of wg `).MatchString(out)
-		if strings.Contains(plan, "Changes: the interface of named") != renamed || changesVPN {
+		if strings.Contains(plan, "Changes: the interface of vpn-named-1") != renamed || changesVPN {
 			t.Errorf("renamed: %t, but:\n%s", renamed, out)
 		}
 	})
@@ -206,16 +206,9 @@ func TestMigrateKeepsClosedWhatWasClosed(t *testing.T) {
 	e.WaitPlugin(t)
 	t.Run("Docker's default options", func(t *testing.T) {
 		p := runningProject(t, e, "local", databaseProject)
-		loseOption := p.interfering(t, "sed -i s/127.0.0.1/0.0.0.0/ compose.override.yaml; "+killWeft)
-		loseOption.migrate(t, "--yes", "+ docker network rm")
-		p.migrate(t, "--yes", "opened what was closed", "host_binding_ipv4=0.0.0.0", "Undoing the steps above", "exit status 1")
+		loseOption := p.misleadingCompose(t, "s/127.0.0.1/0.0.0.0/")
+		loseOption.migrate(t, "--yes", "opened what was closed", "host_binding_ipv4=0.0.0.0", "Undoing the steps above", "exit status 1")
 		wantDatabaseClosedToLAN(t, e)
-
-		// The override counts as edited, so it has stayed.
-		p.migrate(t, "--yes", "Opens: db publishes 80/tcp at 0.0.0.0", "nothing was changed")
-		if out, err := p.try("rm", "compose.override.yaml"); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
 		p.migrateUnchanged(t)
 		wantDatabaseClosedToLAN(t, e)
 

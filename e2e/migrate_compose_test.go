@@ -27,23 +27,29 @@ func TestMigrateReadsAndStartsProjectsAsComposeDoes(t *testing.T) {
 	run("profiles", migrateIgnoresUnusedProfile)
 	run("list", migrateExtendsListOfFiles)
 	run("directory", migrateFindsProjectDirectory)
-	if harness.Nightly(t.Name() + ": a job that fails when it runs again") {
-		run("job", migrateSurvivesFailingJob)
-	}
 }
 
 // writeServices writes a Compose file in which IMAGE stands for the settings that every service needs.
-func (p composeProject) writeServices(t *testing.T, name, text string) {
-	t.Helper()
-	p.write(t, name, strings.ReplaceAll(text, "IMAGE", `stop_signal: SIGKILL, image: "`+harness.Image+`"`))
+func (p composeProject) writeServices(tb testing.TB, name, text string) {
+	tb.Helper()
+	p.write(tb, name, strings.ReplaceAll(text, "IMAGE", `stop_signal: SIGKILL, image: "`+harness.Image+`"`))
 }
 
 // serviceState returns a field of the state of a service's container.
-func (p composeProject) serviceState(t *testing.T, service, field string) string {
-	t.Helper()
+func (p composeProject) serviceState(tb testing.TB, service, field string) string {
+	tb.Helper()
 	const label = "--filter=label=com.docker.compose."
-	id := p.e.Must(t, "ps", "-aq", label+"project="+filepath.Base(p.dir), label+"service="+service)
-	return p.e.Must(t, "inspect", "-f", "{{.State."+field+"}}", id)
+	id := p.e.Must(tb, "ps", "-aq", label+"project="+filepath.Base(p.dir), label+"service="+service)
+	return p.e.Must(tb, "inspect", "-f", "{{.State."+field+"}}", id)
+}
+
+func (p composeProject) serviceTime(tb testing.TB, service, field string) time.Time {
+	tb.Helper()
+	at, err := time.Parse(time.RFC3339Nano, p.serviceState(tb, service, field))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return at
 }
 
 func (p composeProject) requireOnWeft(t *testing.T, network string) {
@@ -64,28 +70,25 @@ func migrateKeepsStartOrder(t *testing.T, p composeProject) {
 `)
 	p.compose(t, "up", "-d")
 	p.compose(t, "stop", "idle")
-	started := func(service string) time.Time {
-		at, err := time.Parse(time.RFC3339Nano, p.serviceState(t, service, "StartedAt"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return at
-	}
+	started := func(service string) time.Time { return p.serviceTime(t, service, "StartedAt") }
 	check := func() {
 		t.Helper()
 		db := started("db")
-		for _, service := range []string{"job", "app", "web"} {
+		for _, service := range []string{"app", "web"} {
 			if delay := started(service).Sub(db); delay < firstHealthCheck {
 				t.Errorf("%s started %v after db, which was not healthy yet", service, delay)
 			}
 		}
-		if started("idle").After(db) {
-			t.Error("the stopped service was started")
+		if started("idle").After(db) || started("job").After(db) {
+			t.Error("the stopped service or the job was started")
+		}
+		if p.serviceTime(t, "app", "FinishedAt").After(p.serviceTime(t, "db", "FinishedAt")) {
+			t.Error("app stopped after db")
 		}
 	}
 	p.interfering(t, "exit 1").migrate(t, "--yes", "Undoing the steps above", "exit status 1")
 	check()
-	p.migrate(t, "--yes", "run again: job.", "<nil>")
+	p.migrate(t, "--yes", "<nil>")
 	check()
 	if got, err := p.try("ls", "-Am"); got != "compose.override.yaml, compose.yaml\n" {
 		t.Errorf("files %q, %v", got, err)
@@ -93,30 +96,10 @@ func migrateKeepsStartOrder(t *testing.T, p composeProject) {
 	p.compose(t, "down")
 }
 
-func migrateSurvivesFailingJob(t *testing.T, p composeProject) {
-	t.Helper()
-	p.writeServices(t, "compose.yaml", `services:
-  source: {`+checkedService+`, ports: ["127.0.0.1:8099:80"]}
-  job: {IMAGE, network_mode: host, command: [/probe, get, "http://127.0.0.1:8099"]}
-  app: {IMAGE, depends_on: {job: {condition: service_completed_successfully}}}
-  ready: {IMAGE, depends_on: {source: {condition: service_healthy}}}
-`)
-	p.compose(t, "up", "-d", "ready")
-	p.compose(t, "up", "-d")
-	p.compose(t, "stop", "source")
-	p.migrate(t, "--yes", "Undoing the steps above", "exit status 1")
-	if got := p.serviceState(t, "app", "Status"); got != "running" {
-		t.Fatalf("after the rollback, app is %s", got)
-	}
-	p.migrate(t, "--yes", "<nil>")
-	p.requireOnWeft(t, "job_default")
-	p.compose(t, "down")
-}
-
 func migrateIgnoresUnusedProfile(t *testing.T, p composeProject) {
 	t.Helper()
 	p.writeServices(t, "base.yaml", `services: {base: {IMAGE, environment: {HASH: "$$2y$$$$"}}}`)
-	text := `networks: {default: {name: "a$$b"}}
+	text := `networks: {default: {name: "a$$b${SUFFIX}"}}
 services:
   app: {extends: {file: base.yaml, service: base}, hostname: "${HOST_NAME}app"}
   tool: {IMAGE, profiles: [tools]}
@@ -126,12 +109,12 @@ services:
 		text += "include: [part.yaml]\n"
 	}
 	p.writeServices(t, "compose.yaml", text)
-	p.write(t, ".env", "HOST_NAME=prod\n")
+	p.write(t, ".env", "HOST_NAME=prod\nSUFFIX=\n")
 	p.compose(t, "up", "-d", "app", "tool")
 	p.write(t, ".env", "")
-	p.migrate(t, "--yes", "variables that are not set", "exit status 1")
-	p.write(t, ".env", "HOST_NAME=prod\n")
-	p.migrate(t, "--yes", "--no-build app tool\n", "resolve as before: app, ", "<nil>")
+	p.migrate(t, "--yes", "variables that are not set: SUFFIX;", "exit status 1")
+	p.write(t, ".env", "SUFFIX=\n")
+	p.migrate(t, "--yes", "resolve as before: app, ", "<nil>")
 	p.requireOnWeft(t, "a$b")
 	p.compose(t, "--profile", "tools", "down")
 }

@@ -144,7 +144,7 @@ func TestMoveKeepsContainersThatNeedAMovedOne(t *testing.T) {
 	t.Parallel()
 	runDependentCases(t, map[string]func(hostUser){
 		"namespaces": moveRestartsNamespaceSharers,
-		"bound":      projectRefusesBoundOutsiders,
+		"bound":      projectRestartsBoundOutsiders,
 		"rollback-of-project": func(u hostUser) {
 			u.startsDatabaseProject()
 			u.rollsBackForDependent("migrate --yes --wait 8s", "rollback-of-project_default")
@@ -167,7 +167,13 @@ func moveRestartsNamespaceSharers(u hostUser) {
 	u.runs("monitor --network none --pid container:db", "exec /probe serve tcp:80")
 	u.runs("cache --network none --ipc container:db", "exec /probe serve tcp:80")
 	u.weft(u.t, "migrate --network app --yes")
-	for container, kind := range map[string]string{"monitor": "pid", "cache": "ipc"} {
+	u.wantNamespacesOfDatabase(map[string]string{"monitor": "pid", "cache": "ipc"})
+}
+
+// wantNamespacesOfDatabase checks that each container shares one kind of namespace with db.
+func (u hostUser) wantNamespacesOfDatabase(kinds map[string]string) {
+	u.t.Helper()
+	for container, kind := range kinds {
 		link := " busybox readlink /proc/self/ns/" + kind
 		if got, want := u.docker(u.t, "exec "+container+link), u.docker(u.t, "exec db"+link); got != want {
 			u.t.Errorf("%s is in %s, and db in %s", container, got, want)
@@ -175,19 +181,13 @@ func moveRestartsNamespaceSharers(u hostUser) {
 	}
 }
 
-func projectRefusesBoundOutsiders(u hostUser) {
-	u.writeServices(u.t, "compose.yaml", `services:
-  db: {IMAGE, container_name: db, ipc: shareable}
-  old: {IMAGE, container_name: old, network_mode: bridge}
-`)
-	u.compose(u.t, "up", "-d")
-	for flag, want := range map[string]string{
-		"--pid container:db": "the PID namespace of db", "--ipc container:db": "the IPC namespace of db", "--link old": "a link to old",
-	} {
-		u.runs("outsider "+flag, "exec /probe serve tcp:80")
-		u.pasteCommands(u.t, lastLine(u.weft(u.t, "migrate --yes", "container outsider uses "+want, "exit status 1")))
-	}
-	u.weft(u.t, "migrate --dry-run")
+func projectRestartsBoundOutsiders(u hostUser) {
+	u.startsDatabaseProject()
+	u.runs("sidecar --network container:db", "exec /probe serve tcp:81")
+	u.runs("monitor --network none --pid container:db", "exec /probe serve tcp:80")
+	u.runs("cache --network none --ipc container:db", "exec /probe serve tcp:80")
+	u.weft(u.t, "migrate --yes")
+	u.wantNamespacesOfDatabase(map[string]string{"sidecar": "net", "monitor": "pid", "cache": "ipc"})
 }
 
 // rollsBackForDependent has a container beside db that runs only while the network has Docker's driver.

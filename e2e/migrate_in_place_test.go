@@ -79,15 +79,13 @@ func TestMigrateInPlaceWorksWithDashFAndRestoresTheFile(t *testing.T) {
 		p.migrate(t, "--undo --yes", "did not finish", "<nil>")
 		check("bridge")
 
-		valid := original
-		original = strings.Replace(valid, "&server\n", "&server\n  "+sameMAC()+"\n", 1)
-		p.write(t, "compose.yaml", original)
-		p.migrate(t, "--in-place --yes", "# restore compose.yaml", "exit status 1")
+		p.failingOnWeft(t).migrate(t, "--in-place --yes", "# restore compose.yaml", "exit status 1")
 		check("bridge")
 		p.interfering(t, killWeft).migrate(t, "--in-place --yes", "+ docker network rm")
-		p.migrate(t, "--in-place --yes", "did not finish", "# restore compose.yaml", "exit status 1")
+		p.failingOnWeft(t).migrate(t, "--in-place --yes", "did not finish", "# restore compose.yaml", "exit status 1")
 		check("bridge")
 
+		valid := original
 		p.write(t, "compose.yaml", valid+"networks: {\n  }\n")
 		out, _ := p.try(harness.Suite.Weft, "migrate", "--in-place", "--yes")
 		_, advice, _ := strings.Cut(out, "Merge these lines")

@@ -163,14 +163,17 @@ func TestMigrateNetworkRefusesOrRollsBack(t *testing.T) {
 	h.migrate(t, "--network proxy --yes", "byid names the network by its ID")
 	h.docker(t, "rm byid")
 
-	// Only Docker's bridge accepts an invalid option.
+	e.Run(t, "typo", "--network", "name=proxy,driver-opt=rate_in=fast") // Docker's bridge accepts any option.
+	h.migrate(t, "--network proxy --yes", "weft: container typo: endpoint option rate_in", "exit status 1")
+	h.docker(t, "rm -f typo")
+
 	e.Run(t, "one", "--network", "proxy")
-	e.Run(t, "two", "--network", "name=proxy,driver-opt=rate_in=fast")
+	e.Run(t, "two", "--network", "proxy")
 	before := h.settings(t, "proxy")
 	h.docker(t, "pause one")
 	h.migrate(t, "--network proxy --yes", "docker unpause one", "exit status 1")
 	h.docker(t, "unpause one")
-	h.migrate(t, "--network proxy --yes", "rate_in", "uses Docker's bridge driver again", "exit status 1")
+	h.failingOnWeft(t).migrate(t, "--network proxy --yes", "uses Docker's bridge driver again", "exit status 1")
 	h.checkDriver(t, "proxy", "bridge")
 	h.checkSettings(t, before, "proxy")
 }
@@ -213,11 +216,11 @@ func TestMigrateNetworkRollbackLeavesAddressesDynamic(t *testing.T) {
 	harness.OnlyNightly(t, "a move and its rollback")
 	h := sharedHost{newComposeProject(t)}
 	h.docker(t, "network create -d macvlan "+sharedLANFlags+" lan")
-	h.e.Run(t, "one", "--network", "name=lan,driver-opt=rate_in=fast") // Only weft refuses this.
+	h.e.Run(t, "one", "--network", "lan")
 	h.e.Run(t, "two", "--network", "lan")
 	h.docker(t, "restart one")
 	before := h.settings(t, "lan")
-	h.migrate(t, "--network lan --yes", "rate_in", "uses Docker's macvlan driver again")
+	h.failingOnWeft(t).migrate(t, "--network lan --yes", "uses Docker's macvlan driver again")
 	h.checkSettings(t, before, "lan")
 	h.e.Sees(t, h.e.LAN.Client, "198.51.100.192:80", "one")
 }

@@ -3,19 +3,18 @@
 package e2e
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/e2e/internal/harness"
 )
 
-func TestMigrateAdviceReconnectsOutsidersAsTheyWere(t *testing.T) {
+func TestMigrateReconnectsOutsidersAsTheyWere(t *testing.T) {
 	t.Parallel()
-	runAdviceCases(t, []adviceCase{{"declared", followReconnect}})
+	runAdviceCases(t, []adviceCase{{"declared", moveWithOutsiders}})
 }
 
-func followReconnect(u advisee) {
+func moveWithOutsiders(u advisee) {
 	u.write(u.t, "compose.yaml", advisedProject+`networks:
   default: {enable_ipv6: true, ipam: {config: [{subnet: 10.91.0.0/24}, {subnet: "fd00:91::/64"}]}}
 `)
@@ -38,30 +37,18 @@ func followReconnect(u advisee) {
 	before := settings()
 	u.types("docker stop nas")
 
-	out := u.isRefused("weft migrate")
 	if major := harness.Suite.Version.Major; major >= 25 && major < 29 {
-		u.advice(out, "would forget its --mac-address;")
+		u.reads(u.isRefused("weft migrate"), "nas has a fixed MAC address")
 		return
 	}
-	u.follows(out, "first type:")
-	u.types("weft migrate")
-	for command := range strings.SplitSeq(u.advice(out, "after the move, type:"), " && ") {
-		if !strings.HasPrefix(command, "curl ") {
-			u.types(command)
-			continue
-		}
-		// The engine's file system has no curl.
-		if _, err := harness.Output(exec.CommandContext(u.t.Context(), "sh", "-c", command)); err != nil {
-			u.t.Fatal(err)
-		}
-	}
+	u.reads(u.types("weft migrate"), "Containers that stay stopped: nas")
 	u.types("docker start nas")
 	if got := settings(); got != before {
 		u.t.Errorf("settings %s, want %s", got, before)
 	}
 }
 
-func followSubnetOfOutsider(u advisee) {
+func moveKeepsSubnetOfOutsider(u advisee) {
 	if harness.Suite.Version.Major < 29 {
 		return // Earlier versions refuse --ip on a network without --subnet.
 	}
@@ -69,11 +56,8 @@ func followSubnetOfOutsider(u advisee) {
 	subnet := u.e.Must(u.t, "network", "inspect", "-f", "{{(index .IPAM.Config 0).Subnet}}", "shop_default")
 	address, _, _ := strings.Cut(strings.Replace(subnet, ".0/", ".50/", 1), "/")
 	u.e.Run(u.t, "guest", "--network", "shop_default", "--ip", address)
-	out := u.isRefused("weft migrate")
-	u.follows(out, "first type:")
-	u.advice(out, "write the present subnet")
-	u.write(u.t, "compose.yaml", advisedProject+"networks: {default: {ipam: {config: [{subnet: "+subnet+"}]}}}\n")
-	u.types("weft migrate")
-	u.follows(out, "after the move, type:")
-	u.types("weft explain app " + address + ":80")
+	for _, command := range []string{"weft migrate", "weft migrate --undo"} {
+		u.types(command)
+		u.types("weft explain app " + address + ":80")
+	}
 }

@@ -59,7 +59,7 @@ func (p cutProject) outcome(t *testing.T) string {
 	}
 	lines = append(lines, fmt.Sprint("pinned: ", strings.Contains(strings.ToLower(pools), "pinned")))
 	state := filepath.Join(p.e.Data(), "plugins", p.e.PluginID(t), "propagated-mount")
-	for _, dir := range []string{p.dir, filepath.Join(state, "address-pin"), filepath.Join(state, "compose-projects")} {
+	for _, dir := range []string{p.dir, filepath.Join(state, "compose-projects")} {
 		files, _ := os.ReadDir(dir) // Each command creates only its own directory.
 		for _, f := range files {
 			text, err := os.ReadFile(filepath.Join(dir, f.Name()))

@@ -141,7 +141,7 @@ func TestInterruptedStopStartsTheProjectWithItsAddresses(t *testing.T) {
 	e.InstallPlugin(t)
 	h := newRuledHost(t, e, "")
 	wantSame := h.admitsOnlyWeb()
-	h.composeProject = h.intercepting(t, "*' stop'", "kill -INT $PPID")
+	h.composeProject = h.intercepting(t, "'stop '*", "kill -INT $PPID")
 	h.reads(h.isRefused("weft migrate"), "interrupted", "!stays stopped", "!undoing failed")
 	wantSame("after the rollback")
 }
@@ -233,7 +233,7 @@ func TestMigrateLeavesNoBridgeOutsideFirewalldsZones(t *testing.T) {
 	h.types("weft migrate --network named -o com.docker.network.bridge.name=")
 }
 
-// No probe covers a UDP port. Here, it is lost because the file changes while the project is stopped.
+// No probe covers a UDP port. Here, it is lost because the network gets another option than planned.
 func TestMigrateRollsBackIfUDPPortClosesUnannounced(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "a port that only the comparison after the move misses")
@@ -243,5 +243,6 @@ func TestMigrateRollsBackIfUDPPortClosesUnannounced(t *testing.T) {
 	h := ruledHost{advisee: newAdvisee(t, e)}
 	h.write(t, "compose.yaml", fmt.Sprintf("services:\n  dns:\n    image: %q\n    ports: [5353:53/udp]\n", harness.Image))
 	h.types("compose up -d")
-	h.reads(h.failsToMove("sed -i /ports/d compose.yaml"), "the move closed what was open: dns publishes 53/udp at no address")
+	h.composeProject = h.misleadingCompose(t, `s/"masquerade_bridges"/"com.docker.network.bridge.host_binding_ipv4":"127.0.0.1",&/`)
+	h.reads(h.isRefused("weft migrate --wait 2s"), "the move closed what was open", "uses Docker's bridge driver again")
 }

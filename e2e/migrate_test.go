@@ -21,17 +21,7 @@ const migratedProject = `services:
   idle: {image: %[1]q, volumes: [/data], profiles: [tools]}
 `
 
-// sameMAC returns a service's setting that Docker's bridge accepts for several containers. weft refuses to start the
-// second container with that address.
-func sameMAC() string {
-	const setting = `mac_address: "02:00:00:00:00:07"`
-	if harness.Suite.Version.Major == 26 { // Its Compose, 2.26, drops the service's own setting, with any driver.
-		return "networks: {default: {" + setting + "}}"
-	}
-	return setting
-}
-
-// killWeft ends weft once it has removed the networks. It closes the inherited lock first, because it may outlive weft.
+// killWeft ends weft once it has removed a network. It closes the inherited lock first, because it may outlive weft.
 const killWeft = `docker "$@"; exec 3<&-; kill -KILL $PPID; exit`
 
 // composeProject is a directory in which a user types commands, with the Compose that comes with the engine.
@@ -49,36 +39,48 @@ func newComposeProject(t *testing.T) composeProject {
 }
 
 // composeProjectOn makes the directory of a project. One engine can have several projects.
-func composeProjectOn(t *testing.T, e *harness.Engine, name string) composeProject {
-	t.Helper()
+func composeProjectOn(tb testing.TB, e *harness.Engine, name string) composeProject {
+	tb.Helper()
 	p := composeProject{e: e, dir: filepath.Join(e.Dir, name)}
 	if err := os.Mkdir(p.dir, 0o700); err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	if program := os.Getenv("E2E_COMPOSE"); program != "" {
-		p.useCompose(t, program)
+		p.useCompose(tb, program)
 	}
 	return p
 }
 
 // useCompose makes a program the engine's docker compose.
-func (p composeProject) useCompose(t *testing.T, program string) {
-	t.Helper()
+func (p composeProject) useCompose(tb testing.TB, program string) {
+	tb.Helper()
 	plugin := filepath.Join(p.e.Dir, "cli-plugins", "docker-compose")
 	if _, err := harness.Output(exec.Command("install", "-D", "--compare", program, plugin)); err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 	version, err := p.try("docker", "compose", "version")
 	if err != nil {
-		t.Fatalf("%s as docker compose: %v: %s", program, err, version)
+		tb.Fatalf("%s as docker compose: %v: %s", program, err, version)
 	}
-	t.Log(strings.TrimSpace(version))
+	tb.Log(strings.TrimSpace(version))
 }
 
 // interfering returns the project with a docker command that runs a shell command before it removes a network.
 func (p composeProject) interfering(t *testing.T, command string) composeProject {
 	t.Helper()
 	return p.intercepting(t, "'network rm '*", command)
+}
+
+// failingOnWeft returns the project with a docker command that starts no container while a network is on weft.
+func (p composeProject) failingOnWeft(t *testing.T) composeProject {
+	t.Helper()
+	return p.intercepting(t, "'start '*", "docker network ls --format {{.Driver}} | grep -q weft && exit 1")
+}
+
+// misleadingCompose returns the project with a Compose that creates networks from a file which sed has edited.
+func (p composeProject) misleadingCompose(t *testing.T, sed string) composeProject {
+	t.Helper()
+	return p.intercepting(t, "*'up --no-start --scale weft-'*", "sed -i '"+sed+"' compose.yaml")
 }
 
 func (p composeProject) try(args ...string) (string, error) {
@@ -91,14 +93,14 @@ func (p composeProject) try(args ...string) (string, error) {
 	return string(out), err
 }
 
-func (p composeProject) compose(t *testing.T, args ...string) {
-	t.Helper()
+func (p composeProject) compose(tb testing.TB, args ...string) {
+	tb.Helper()
 	program := []string{"docker", "compose"}
 	if _, err := p.try("docker", "compose", "version"); err != nil {
 		program = []string{"docker-compose"}
 	}
 	if out, err := p.try(append(program, args...)...); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		tb.Fatalf("%v: %s", err, out)
 	}
 }
 
@@ -109,34 +111,34 @@ func (p composeProject) startedByCompose1(t *testing.T) bool {
 }
 
 // migrate runs weft migrate. Its output, followed by its exit status, must have all the texts.
-func (p composeProject) migrate(t *testing.T, flags string, want ...string) {
-	t.Helper()
+func (p composeProject) migrate(tb testing.TB, flags string, want ...string) {
+	tb.Helper()
 	out, err := p.try(append([]string{harness.Suite.Weft, "migrate"}, strings.Fields(flags)...)...)
 	for _, text := range want {
 		if !strings.Contains(fmt.Sprint(out, err), text) {
-			t.Fatalf("weft migrate %s: no %q in: %s%v", flags, text, out, err)
+			tb.Fatalf("weft migrate %s: no %q in: %s%v", flags, text, out, err)
 		}
 	}
 }
 
-func (p composeProject) write(t *testing.T, name, text string) {
-	t.Helper()
+func (p composeProject) write(tb testing.TB, name, text string) {
+	tb.Helper()
 	if err := os.WriteFile(filepath.Join(p.dir, name), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
+		tb.Fatal(err)
 	}
 }
 
-// containers describes what must survive: names, states, volumes and networks.
+// containers describes what must survive: names, IDs, states, volumes and networks.
 func (p composeProject) containers(t *testing.T) string {
 	t.Helper()
-	const format = `{{.Name}} {{.State.Running}} {{range .Mounts}}{{.Name}}{{end}} {{range $name, $_ := .NetworkSettings.Networks}}{{$name}}{{end}}.`
+	const format = `{{.Name}} {{.Id}} {{.State.Running}} {{range .Mounts}}{{.Name}}{{end}} {{range $name, $_ := .NetworkSettings.Networks}}{{$name}}{{end}}.`
 	ids := strings.Fields(p.e.Must(t, "ps", "-aq"))
 	lines := strings.Split(p.e.Must(t, append([]string{"inspect", "-f", format}, ids...)...), "\n")
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")
 }
 
-func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
+func TestMigrateKeepsContainersThroughKillUndoAndRollback(t *testing.T) {
 	t.Parallel()
 	p := newComposeProject(t)
 	e := p.e
@@ -157,18 +159,13 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 		}
 	}
 
-	p.migrate(t, "", "Files outside volumes are lost", "`docker ps` will not", "add --yes", "exit status 1")
-	p.migrate(t, "--dry-run", "+ docker network rm shop_default", "<nil>")
+	p.migrate(t, "", "The containers keep their files", "`docker ps` will not", "add --yes", "exit status 1")
+	p.migrate(t, "--dry-run", "+ docker network rm -- shop_default", "<nil>")
 	check("bridge", "compose.yaml")
 
 	if harness.Nightly(t.Name() + ": a rollback before any network is gone") {
-		ids := e.Must(t, "ps", "-aq", "--filter", "name=db")
 		p.interfering(t, "exit 1").migrate(t, "--yes", "Undoing the steps above", "exit status 1")
 		check("bridge", "compose.yaml")
-		// Compose 1 recreates all running containers if one shares a network namespace.
-		if now := e.Must(t, "ps", "-aq", "--filter", "name=db"); now != ids && !p.startedByCompose1(t) {
-			t.Error("the rollback recreated containers whose network was intact")
-		}
 	}
 
 	p.interfering(t, killWeft).migrate(t, "--yes", "+ docker network rm")
@@ -180,12 +177,15 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 	p.migrate(t, "--undo --yes", "resolve as before: db, web\n", "<nil>")
 	check("bridge", "compose.yaml")
 
-	p.write(t, "compose.override.yaml", "services:\n  db: {"+sameMAC()+"}\n")
-	p.migrate(t, "--yes", "write compose.weft.yaml", "Undoing the steps above", "exit status 1")
+	p.write(t, "compose.override.yaml", "services: {}\n")
+	p.failingOnWeft(t).migrate(t, "--yes", "write compose.weft.yaml", "Undoing the steps above", "exit status 1")
 	check("bridge", "compose.override.yaml, compose.yaml")
 	if harness.Nightly(t.Name() + ": the rollback of a run that was killed") {
 		p.interfering(t, killWeft).migrate(t, "--yes", "+ docker network rm")
-		p.migrate(t, "--yes", "did not finish", "Undoing the steps above", "exit status 1")
+		p.failingOnWeft(t).migrate(t, "--yes", "did not finish", "Undoing the steps above", "exit status 1")
+		check("bridge", "compose.override.yaml, compose.yaml")
+		p.interfering(t, killWeft).migrate(t, "--yes", "+ docker network rm")
+		p.migrate(t, "--undo --yes", "did not finish", "as it was before", "<nil>")
 		check("bridge", "compose.override.yaml, compose.yaml")
 	}
 	p.compose(t, "--profile", "tools", "down", "-v")
@@ -194,7 +194,7 @@ func TestMigrateKeepsVolumesThroughKillUndoAndRollback(t *testing.T) {
 // guardedProject has a macvlan network without a gateway, on a link where the host has no router.
 const guardedProject = `services:
   sensor: {image: %q, hostname: "${HOST_NAME:-test}", networks: [iot]%s}
-  db: {image: slash%s}
+  db: {image: %[1]q}
 networks:
   iot:
     driver: macvlan
@@ -209,10 +209,7 @@ func TestMigrateRefusesLossesAndKeepsGateway(t *testing.T) {
 	e := p.e
 	e.Net(t, "ip", "link", "add", "iot0", "up", "type", "veth", "peer", "name", "iot1")
 	e.Net(t, "ip", "link", "set", "iot1", "up")
-	e.Must(t, "create", "--name", "base", harness.Image)
-	e.Must(t, "commit", "--change", "VOLUME /data/", "base", "slash")
-	e.Must(t, "rm", "base")
-	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, harness.Image, "", ""))
+	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, harness.Image, ""))
 	p.write(t, "prod.env", "HOST_NAME=prod\n")
 	p.compose(t, "--env-file", "prod.env", "up", "-d")
 	gateway := func() string {
@@ -222,19 +219,12 @@ func TestMigrateRefusesLossesAndKeepsGateway(t *testing.T) {
 	before, gatewayBefore := p.containers(t), gateway()
 
 	const flags = "--yes --env-file prod.env"
-	if !p.startedByCompose1(t) { // Compose 1 keeps such a volume.
-		p.migrate(t, flags, `add the line "- /data"`, "exit status 1")
-	}
-	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, harness.Image, `, ports: ["8080:80"]`, ""))
+	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, harness.Image, `, ports: ["8080:80"]`))
 	p.migrate(t, flags, "weft would open them", "exit status 1")
 
-	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, harness.Image, "", ", volumes: [/data]"))
+	p.write(t, "compose.yaml", fmt.Sprintf(guardedProject, harness.Image, ""))
 	p.migrate(t, "--yes", "was started with --env-file", "exit status 1")
-	edits := "not applied yet to shop-db-1."
-	if _, err := p.try("docker", "compose", "--dry-run", "--progress", "plain", "ps"); err != nil {
-		edits = "If you have edited" // An old Compose has no dry run.
-	}
-	p.migrate(t, flags+" --egress engine", edits, "egress: engine", "<nil>")
+	p.migrate(t, flags+" --egress engine", "egress: engine", "<nil>")
 	if after := p.containers(t); after != before {
 		t.Errorf("containers:\n%s\nwant:\n%s", after, before)
 	}
