@@ -170,7 +170,7 @@ func pinContainerWithFaults(t *testing.T, p composeProject) {
 	e.WeftNetwork(t, "back", "--subnet", "10.90.0.0/24", "--ipv6", "--subnet", "fd00:90::/64")
 	e.Run(t, "brief", "--rm", "--network", "leased")
 	flags := []string{"--network", "leased"}
-	if harness.Suite.Version.Major < 25 { // Later versions would forget it, so the command refuses.
+	if harness.Suite.Version.Major < 25 || harness.Suite.Version.Major >= 29 { // The others would forget it.
 		flags = append(flags, "--mac-address", "02:00:00:00:00:07")
 	}
 	e.Run(t, "web", flags...)

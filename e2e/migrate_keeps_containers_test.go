@@ -3,6 +3,8 @@
 package e2e
 
 import (
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -82,7 +84,7 @@ func TestMigrateNeedsNeitherImagesNorVariablesAndLosesNothing(t *testing.T) {
 //tier:older-engines a journal of 1.4.0 with Compose 1
 func TestMigrateFinishesWhatTheLastReleaseHasLeft(t *testing.T) {
 	t.Parallel()
-	earlier := releasetest.Build(t, releasetest.Last)
+	lastRelease := releasetest.Build(t, releasetest.Last)
 	const killAfterwards = `${0##*/} "$@"; exec 3<&-; kill -KILL $PPID; exit`
 	points := []struct{ name, pattern, command string }{
 		{"removed", "'network rm '*", "--in-place"},
@@ -106,14 +108,29 @@ func TestMigrateFinishesWhatTheLastReleaseHasLeft(t *testing.T) {
 				u.types("weft migrate")
 				driver = "bridge"
 			}
+			earlier := filepath.Join(u.e.Dir, "weft-1.4.0") // The host does not see the cache.
+			if _, err := harness.Output(exec.Command("cp", lastRelease, earlier)); err != nil {
+				u.t.Fatal(err)
+			}
 			killed := advisee{u.intercepting(u.t, point.pattern, killAfterwards), u.t}
 			killed.isRefused(earlier + " migrate --yes " + point.command)
-			u.types("test -e .weft-migrate-shop.json")
-			u.reads(u.types("weft migrate "+point.command), "did not finish")
+			u.reads(u.types("ls -A"), ".weft-migrate-shop.json")
+			u.reads(u.types("weft migrate "+point.command), "did not finish", "TCP ports that answer as before: 8080")
 			u.worksOn(driver)
 			u.reads(u.types("docker ps --format {{.Names}}; ls -A"), "side", "!idle", "!.weft-migrate")
 			u.types("docker exec $(docker ps -qf name=db) busybox cat /data/file")
 		}})
 	}
 	runAdviceCases(t, cases)
+}
+
+func TestMigrateNeedsNoImageOfAnyContainer(t *testing.T) {
+	t.Parallel()
+	withEachCompose(t, func(u advisee) {
+		u.needsCompose2()
+		u.writeServices(u.t, "compose.yaml", "services:\n  app: {image: own}\n")
+		u.types("docker commit $(docker create " + harness.Image + ") own && compose create && docker rmi -f $(docker images -q own)")
+		u.types("weft migrate")
+		u.reads(u.types("docker network inspect -f {{.Driver}} shop_default"), harness.Driver)
+	})
 }

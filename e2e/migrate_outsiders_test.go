@@ -34,13 +34,14 @@ func moveWithOutsiders(u advisee) {
 		return inspect("guest", "{{.IPAddress}} {{.GlobalIPv6Address}} {{json .IPAMConfig}} {{.Aliases}} {{.Links}}") +
 			inspect("nas", "{{.IPAddress}} {{.MacAddress}} {{.DriverOpts}}")
 	}
-	before := settings()
-	u.types("docker stop nas")
-
 	if major := harness.Suite.Version.Major; major >= 25 && major < 29 {
 		u.reads(u.isRefused("weft migrate"), "nas has a fixed MAC address")
 		return
 	}
+	before := settings()
+	u.types(u.advice(u.isRefused("weft migrate"), "guest needs permission to send from 169.254.7.7, .* first type:"))
+	u.types("docker stop nas")
+
 	u.reads(u.types("weft migrate"), "Containers that stay stopped: nas")
 	u.types("docker start nas")
 	if got := settings(); got != before {

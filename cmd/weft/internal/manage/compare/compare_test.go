@@ -100,9 +100,9 @@ func TestInterruptedPredictionFails(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	before, after := Networks{"shop": {Driver: "bridge"}}, Networks{"shop": {Driver: "weft:latest"}}
-	p, err := Scope{Networks: []string{"shop"}}.Predict(ctx, &Baseline{}, nil, before, after)
+	notes, err := Scope{Networks: []string{"shop"}}.Predict(ctx, &Baseline{}, nil, before, after)
 	if fmt.Sprint(err) != "interrupted" {
-		t.Errorf("got %v, %v", p.Notes, err)
+		t.Errorf("got %v, %v", notes, err)
 	}
 }
 

@@ -11,19 +11,13 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
-// Prediction is what a move is expected to change.
-type Prediction struct {
-	Changes []Change
-	Notes   []string // the lines that the user reads, with those of Changes
-}
-
-// Predict records the present state in the baseline, and names what will differ from it.
-func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Container, before, after Networks) (Prediction, error) {
+// Predict records the present state in the baseline, and returns the lines that name what will differ from it.
+func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Container, before, after Networks) (notes []string, err error) {
 	if len(sc.replaced(before, after)) == 0 {
-		return Prediction{}, nil
+		return nil, nil
 	}
 	b.Networks = before
-	p := Prediction{Changes: sc.ruleChanges(containers, before, after)}
+	changes := sc.ruleChanges(containers, before, after)
 	var explained []string                // the subjects of the lost rules that another line says more about
 	if len(sc.Moved(before, after)) > 0 { // A repair is meant to bring routes and ports back.
 		if b.Replicas == nil {
@@ -32,32 +26,32 @@ func (sc Scope) Predict(ctx context.Context, b *Baseline, containers []engine.Co
 		version := sc.dockerVersion(ctx)
 		names, err := sc.interfaceChanges(before, after, version)
 		if err != nil {
-			return p, err
+			return nil, err
 		}
 		effects := sc.ruleEffects(ctx, containers, before, after, version.Major)
 		if ctx.Err() != nil {
-			return p, steps.Interrupted(ctx)
+			return nil, steps.Interrupted(ctx)
 		}
 		explained = effects.explained
-		p.Changes = slices.Concat(sc.networkChanges(before, after), sc.mtuChanges(ctx, before, after), names,
-			sc.predictPorts(*b, containers, after), p.Changes,
+		changes = slices.Concat(sc.networkChanges(before, after), sc.mtuChanges(ctx, before, after), names,
+			sc.predictPorts(*b, containers, after), changes,
 			effects.changes, sc.engineChanges(containers, before, after), sc.renumberings(containers, before, after),
 			sc.zoneChanges(before, after), sc.ufwDockerChanges(containers, before, after))
-		p.Notes = append(sc.unknownPorts(before, after, version.Major), effects.notes...)
+		notes = append(sc.unknownPorts(before, after, version.Major), effects.notes...)
 	}
-	p.Changes = append(p.Changes, sc.hostRouteChanges(ctx, b, containers, before, after)...)
-	for _, c := range p.Changes {
+	changes = append(changes, sc.hostRouteChanges(ctx, b, containers, before, after)...)
+	for _, c := range changes {
 		b.Announce(c)
-		isListed := slices.Contains(p.Notes, c.String())
+		isListed := slices.Contains(notes, c.String())
 		if !isListed && !slices.Contains(explained, c.Subject) {
-			p.Notes = append(p.Notes, c.String())
+			notes = append(notes, c.String())
 		}
 	}
 	if sc.EngineErr != nil {
-		p.Notes = append(p.Notes, fmt.Sprintf("Warning: Docker may have settings that were not compared: %v", sc.EngineErr))
+		notes = append(notes, fmt.Sprintf("Warning: Docker may have settings that were not compared: %v", sc.EngineErr))
 	}
-	p.Notes = append(p.Notes, sc.unreadRules(before, after)...)
-	return p, nil
+	notes = append(notes, sc.unreadRules(before, after)...)
+	return notes, nil
 }
 
 // unreadRules returns a line if rules may be missing. They decide about the paths of a bridge that moves, unless Docker

@@ -10,7 +10,6 @@ import (
 // Result is what the checks after a move have found. It is valid with an error too.
 type Result struct {
 	Unannounced []string // the lines about the changes that showed only afterwards
-	Closed      bool     // whether the latest comparison has passed
 
 	lostPorts     []string // the listeners that a move to weft has ended without announcing it
 	portsUnknown  bool     // whether the plugin did not tell its ports
@@ -21,7 +20,7 @@ type Result struct {
 // networks close one. A container that is still starting may lack ports and routes, so those count only after the wait.
 func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 	if b.Networks == nil {
-		return Result{Closed: true}, nil
+		return r, nil
 	}
 	networks, err := ListNetworks(ctx, sc.Docker)
 	if err != nil {
@@ -55,7 +54,6 @@ func (sc Scope) Compare(ctx context.Context, b Baseline) (r Result, err error) {
 	if len(opened) > 0 {
 		return r, fmt.Errorf("the move opened what was closed: %s; set the earlier value explicitly, and try again", strings.Join(slices.Compact(opened), "; "))
 	}
-	r.Closed = true
 	if closing >= 0 && !sc.Undo {
 		return r, fmt.Errorf("the move closed what was open: %s", list[closing].Text)
 	}

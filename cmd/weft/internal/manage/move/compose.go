@@ -45,11 +45,14 @@ func (p *Plan) composeSteps() []steps.Step {
 func (p *Plan) runCompose(ctx context.Context) error {
 	c := p.move.Task.Compose
 	service := "weft-" + strings.ToLower(rand.Text()) // Compose would remove the containers of a service with this name.
-	image := p.lastSeen[p.move.Members[0].ID].Image   // Compose 1 would pull an image that is missing.
-	text, err := json.Marshal(map[string]any{
-		"services": map[string]any{service: map[string]any{"image": image, "networks": slices.Sorted(maps.Keys(c.Networks))}},
-		"networks": c.Networks,
-	})
+	settings := map[string]any{
+		"image":    p.lastSeen[p.move.Members[0].ID].Image, // Compose 1 would pull an image that is missing.
+		"networks": slices.Sorted(maps.Keys(c.Networks)),
+	}
+	if !c.Standalone {
+		settings["pull_policy"] = "never" // With containerd's image store, a container can outlive its image.
+	}
+	text, err := json.Marshal(map[string]any{"services": map[string]any{service: settings}, "networks": c.Networks})
 	if err != nil {
 		return err
 	}

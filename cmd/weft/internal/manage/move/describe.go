@@ -41,8 +41,8 @@ func (p *NetworkPlan) destination() network { return p.side(!p.reverses()) }
 // predict notes the changes, except those that the user has typed, or has agreed to in an earlier run.
 func (p *NetworkPlan) predict(ctx context.Context) error {
 	baseline := &p.move.Baseline
-	prediction, err := p.options.Predict(ctx, baseline, p.containers, baseline.Networks, p.move.networksAfter())
-	for _, note := range prediction.Notes {
+	notes, err := p.options.Predict(ctx, baseline, p.containers, baseline.Networks, p.move.networksAfter())
+	for _, note := range notes {
 		isAbout := func(option string) bool { return compare.IsOptionNote(note, p.name(), option) }
 		isSame := func(agreed string) bool { return compare.SameChange(agreed, note) }
 		if !slices.ContainsFunc(p.move.Agreed, isSame) && !slices.ContainsFunc(p.move.Changes.keys(), isAbout) {

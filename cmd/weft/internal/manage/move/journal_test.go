@@ -102,6 +102,39 @@ func TestStoredJournalKeepsAddressesPathsAndOtherContainers(t *testing.T) {
 	}
 }
 
+// The file is from weft migrate --in-place on Docker 29, killed between the removals of two networks. Only its directory
+// was changed. It must never change again.
+func TestStoredJournalOfProjectIsFinished(t *testing.T) {
+	data, err := os.ReadFile("testdata/project-journal.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := planWithJournal(t, data).Plan
+	var out strings.Builder
+	if _, err := p.Run(t.Context(), steps.Runner{Out: &out, DryRun: true}); err != nil {
+		t.Fatal(err)
+	}
+	const want = `+ # edit compose.yaml
++ docker stop shop-app-1
++ docker stop shop-db-1
++ docker network rm -- shop_back
++ docker network rm -- shop_default
++ # have Compose create shop_back, shop_default
++ docker network connect --alias shop-db-1 --alias db shop_back shop-db-1
++ docker network connect --alias shop-app-1 --alias app shop_back shop-app-1
++ docker network connect --alias shop-app-1 --alias app shop_default shop-app-1
++ docker start shop-db-1
++ docker start shop-app-1
+`
+	if out.String() != want {
+		t.Errorf("got:\n%swant:\n%s", out.String(), want)
+	}
+	task := p.move.Task
+	if task.command("", true) != "cd /srv/shop && weft migrate --undo" || len(task.Compose.Networks) != 2 || len(p.move.Members[1].Awaits) != 1 {
+		t.Errorf("the task is incomplete: %+v", p.move)
+	}
+}
+
 func TestDamagedJournalIsNamed(t *testing.T) {
 	for _, text := range []string{"", "{", "null", `{"From":{"Name":"proxy"}}`, `{"Networks":[null]}`, `{"Task":{},"Handover":{}}`} {
 		_, _, err := loadJournal(writeJournal(t, []byte(text)))

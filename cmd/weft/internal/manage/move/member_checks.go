@@ -14,7 +14,10 @@ import (
 )
 
 // ReconnectError refuses a container that Docker cannot put on another network as it is. Only a new one would do.
-type ReconnectError struct{ error }
+type ReconnectError struct {
+	error
+	Container string // Container is its name.
+}
 
 // checkContainer refuses a container that would not come back as it is.
 func (j journal) checkContainer(c engine.Container) error {
@@ -29,7 +32,7 @@ func (j journal) checkContainer(c engine.Container) error {
 	case byID != "" && c.Project.Name != "": // Compose 2.26 does this for every external network.
 		return ReconnectError{fmt.Errorf("container %s names the network by its ID, which will change; "+
 			"in the project %s, type docker compose down (anonymous volumes start empty afterwards), this command, and docker compose up -d; "+
-			"or recreate it with Compose 2.40 or later; before a move, see docs/older-engines.md for ports that would open", c.Name, c.Project.Name)}
+			"or recreate it with Compose 2.40 or later; before a move, see docs/older-engines.md for ports that would open", c.Name, c.Project.Name), c.Name}
 	case byID != "":
 		return fmt.Errorf("container %s names the network by its ID, which will change; create it again with %s", c.Name, steps.Line("--network", byID))
 	}
@@ -66,8 +69,9 @@ func (p *Plan) checkFixedMACs(ctx context.Context) error {
 	if err != nil || keeps {
 		return err
 	}
+	name := p.move.Members[i].Name
 	return ReconnectError{fmt.Errorf("container %s has a fixed MAC address, which Docker %s drops at a connect; "+
-		"upgrade to the latest Docker, or remove the container and create it again after the move", p.move.Members[i].Name, p.info.ServerVersion)}
+		"upgrade to the latest Docker, or remove the container and create it again afterwards", name, p.info.ServerVersion), name}
 }
 
 // checkRestart refuses to stop a container that would not return. After a kill, a refusal would keep the others down.

@@ -3,6 +3,7 @@ package move
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/record"
@@ -46,7 +47,8 @@ func (p *Plan) original(r *replacement) network {
 	if fixed := r.To.Labels[addressesLabel]; fixed != "" && p.move.keepsAddresses(r.name()) {
 		n.Labels[addressesLabel] = fixed
 	}
-	if p.options.NeedsBridgeName(r.From.compared(), n.compared()) {
+	isOfCompose1 := strings.HasPrefix(n.Labels["com.docker.compose.version"], "1.") // It refuses an option that its files lack.
+	if p.options.NeedsBridgeName(r.From.compared(), n.compared()) && !isOfCompose1 {
 		n.Options[record.OptionBridgeName] = r.From.compared().BridgeName()
 	}
 	return n

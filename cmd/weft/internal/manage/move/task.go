@@ -46,9 +46,10 @@ type Request struct {
 	Containers []Container
 	Baseline   compare.Baseline
 
-	// The remaining fields are for the work of a killed command that had a journal of another kind.
+	// The remaining fields are for the work of a killed command that has left a journal of 1.4.0.
 	Begun   bool               // Begun means that containers may be down, so that a refusal would do harm.
 	Others  []dependents.Other // Others has the host's other containers that ran.
+	Probes  []compare.Probe    // Probes has those that passed before that command.
 	CleanUp []steps.Step       // CleanUp removes what that command has left, once the new journal is written.
 }
 
@@ -92,17 +93,17 @@ func (p *Plan) prepareTask(ctx context.Context) error {
 
 // Adopt makes a request the plan's move, in place of any earlier one, and checks its containers.
 func (p *Plan) Adopt(ctx context.Context, r Request) error {
-	p.move = journal{Task: &r.Task, Baseline: r.Baseline, Others: r.Others}
+	p.move = journal{Task: &r.Task, Baseline: r.Baseline, Probes: r.Probes, Others: r.Others}
 	p.resumed, p.cleanUp = r.Begun, r.CleanUp
 	p.notes, p.warnings, p.options.Services = nil, nil, nil
 	for _, n := range r.Networks {
 		p.move.Networks = append(p.move.Networks, &replacement{From: network(n.From), To: network(n.To), Amends: n.Amends})
 	}
-	for _, c := range r.Containers {
-		p.addMember(c)
+	if err := p.addMembers(ctx, r.Containers); err != nil {
+		return err
 	}
 	if err := p.prepareTask(ctx); err != nil {
-		return err
+		return p.withDownAfterKill(ctx, err)
 	}
 	p.move.Ended = nil // The request may have containers that the move does not concern.
 	for _, n := range p.move.Networks {
@@ -114,18 +115,31 @@ func (p *Plan) Adopt(ctx context.Context, r Request) error {
 	return nil
 }
 
-// addMember records a container. It gets a wanted endpoint that it has lost in a rollback too.
-func (p *Plan) addMember(c Container) {
-	m := p.move.memberOf(c.Container)
-	m.Settings = c.Settings
-	m.Running = m.Running && p.resumed // Otherwise, its present state counts.
-	for name, wanted := range c.Wanted {
-		m.Endpoints[name] = wanted
-		if c.AttachedTo(name) {
-			m.Endpoints[name] = c.Endpoint(name)
-		}
+// addMembers records the containers with their fixed MAC addresses. If one has already lost an endpoint that it is to
+// get, a rollback connects that endpoint too.
+func (p *Plan) addMembers(ctx context.Context, list []Container) error {
+	var inspected []engine.Container
+	for _, c := range list {
+		inspected = append(inspected, c.Container)
 	}
-	p.move.Members = append(p.move.Members, m)
+	if _, err := p.options.Docker.ReadFixedMACs(ctx, inspected); err != nil {
+		return err
+	}
+	for i, c := range inspected {
+		m := p.move.memberOf(c)
+		m.Settings = list[i].Settings
+		m.Running = m.Running && p.resumed // Otherwise, its present state counts.
+		for name, wanted := range m.Wanted {
+			m.Endpoints[name] = wanted
+			if c.AttachedTo(name) {
+				m.Endpoints[name] = c.Endpoint(name)
+				wanted.FixedMAC = c.Endpoint(name).FixedMAC
+				m.Wanted[name] = wanted
+			}
+		}
+		p.move.Members = append(p.move.Members, m)
+	}
+	return nil
 }
 
 // stageSidecars keeps a container from starting before the one whose namespace it shares.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/engine"
@@ -186,14 +185,6 @@ func (p *Plan) addJobs(c engine.Container, addresses []address) error {
 	}
 	if err := checkRestart(c); err != nil {
 		return err
-	}
-	if a, found := p.addressLosingMAC(c, j.Addresses); found {
-		if !j.Undo {
-			p.leaveOut(fmt.Errorf("container %s: Docker would forget its --mac-address; run it again with %s %s (Compose: %s), and repeat this command",
-				c.Name, a.flag(), a.Order.Address, project.ServiceAddress{Address: a.Order.Address}.Key()))
-			return nil
-		}
-		p.notef("Docker forgets the --mac-address of %s. To keep it, run the container again without --ip instead.", c.Name)
 	}
 	if j.Project.Name != "" {
 		p.addToProject(j)

@@ -61,7 +61,7 @@ func hostWithScript(t *testing.T) Options {
 }
 
 // engineWith returns an engine that has the containers, in the state that dockerScript has left in a directory.
-func engineWith(t *testing.T, dir string, containers []string) engine.Client {
+func engineWith(t *testing.T, version, dir string, containers []string) engine.Client {
 	t.Helper()
 	mux := http.NewServeMux()
 	var listed []any
@@ -73,8 +73,9 @@ func engineWith(t *testing.T, dir string, containers []string) engine.Client {
 		_ = json.NewEncoder(w).Encode(listed)
 	})
 	mux.HandleFunc("/info", func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(map[string]any{"DockerRootDir": dir, "Containers": len(containers)})
+		_ = json.NewEncoder(w).Encode(map[string]any{"DockerRootDir": dir, "Containers": len(containers), "ServerVersion": version})
 	})
+	mux.HandleFunc("/version", func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, `{"APIVersion": "1.51"}`) })
 	for _, text := range containers {
 		var c engine.Container
 		if err := json.Unmarshal([]byte(text), &c); err != nil {
@@ -98,7 +99,7 @@ func engineWith(t *testing.T, dir string, containers []string) engine.Client {
 // transcript plans and runs the command, and returns its output and error.
 func transcript(ctx context.Context, t *testing.T, o Options, fail string, containers ...string) string {
 	t.Helper()
-	o.Host.Docker.Client = engineWith(t, o.Host.Docker.CLI.Dir, containers)
+	o.Host.Docker.Client = engineWith(t, o.Engine.Version, o.Host.Docker.CLI.Dir, containers)
 	o.Host.Docker.CLI.Env = []string{"FAIL=" + fail}
 	p, err := NewPlan(ctx, o)
 	if err != nil {
@@ -158,8 +159,8 @@ func TestOnlyLANMustHaveSubnet(t *testing.T) {
 
 func TestChosenMACIsNotLost(t *testing.T) {
 	o := hostWithScript(t)
-	web := strings.Replace(webJSON, "{}", `{"MacAddress": "02:00:00:00:00:07"}`, 1)
-	wantTexts(t, transcript(t.Context(), t, o, "", web), "refused: ", "run it again with --ip 10.0.0.2")
+	web := strings.Replace(webJSON, "{}", `{"MacAddress": "02:00:00:00:00:07"}, "HostConfig": {"NetworkMode": "lan"}`, 1)
+	wantTexts(t, transcript(t.Context(), t, o, "", web), "refused: ", "run it again with ", "--ip 10.0.0.2 on lan")
 	o.Engine.Version = "20.10.24"
 	wantTexts(t, transcript(t.Context(), t, o, "", web), "The addresses are pinned")
 }

@@ -8,25 +8,28 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
 
-// addressLosingMAC returns the address whose endpoint has the container's --mac-address, if a disconnect would drop
-// that. On further networks, Docker does not show whether the user has chosen the MAC address.
-//
-// Upstream: Docker 28.5.2 (not 29.6.0): daemon/container_operations.go, ConnectToNetwork.
-func (p *Plan) addressLosingMAC(c engine.Container, addresses []address) (address, bool) {
-	if c.Config.MacAddress == "" || p.options.Engine.MajorVersion() < engine.FirstWithEndpointMAC {
-		return address{}, false
-	}
-	for _, a := range addresses {
-		if a.Network == c.HostConfig.NetworkMode || strings.EqualFold(a.Order.MAC, c.Config.MacAddress) {
-			return a, true
+// adviseRecreation says how a container that Docker cannot reconnect gets the change of a job.
+func (j *job) adviseRecreation(refusal move.ReconnectError) error {
+	reason, _, _ := strings.Cut(refusal.Error(), ";")
+	var settings []string
+	for _, a := range j.Addresses {
+		if a.Order.Name == refusal.Container {
+			key := project.ServiceAddress{Address: a.Order.Address}.Key()
+			settings = append(settings, fmt.Sprintf("%s %s on %s (Compose: %s)", a.flag(), a.Order.Address, a.Network, key))
 		}
 	}
-	return address{}, false
+	setting := strings.Join(settings, " and ")
+	if j.Undo {
+		return fmt.Errorf("%s; run it again without %s, and repeat this command", reason, setting)
+	}
+	return fmt.Errorf("%s; run it again with %s, and repeat this command", reason, setting)
 }
 
 // noteClosingPorts says how to reopen the ports of `weft publish` that a job closes.

@@ -136,19 +136,34 @@ func (p *Plan) prepare(ctx context.Context) (err error) {
 	if err := p.planProjects(ctx); err != nil {
 		return err
 	}
+	if err := p.checkJobs(ctx); err != nil {
+		return err
+	}
 	if len(p.jobs) == 0 && len(p.leftOut) > 0 {
 		return p.leftOut[0]
 	}
+	return nil
+}
+
+// checkJobs has the mover check the containers, and leaves out the jobs with one that Docker cannot reconnect.
+func (p *Plan) checkJobs(ctx context.Context) error {
+	var possible []*job
 	for _, j := range p.jobs {
+		if j.restarts() {
+			err := p.mover.Adopt(ctx, p.request(j))
+			if refusal, ok := errors.AsType[move.ReconnectError](err); ok && !p.Resumed {
+				p.leaveOut(j.adviseRecreation(refusal))
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			p.restarted = append(p.restarted, p.mover.DescribeContainers()...)
+		}
 		p.noteClosingPorts(j)
-		if !j.restarts() {
-			continue
-		}
-		if err := p.mover.Adopt(ctx, p.request(j)); err != nil {
-			return err
-		}
-		p.restarted = append(p.restarted, p.mover.DescribeContainers()...)
+		possible = append(possible, j)
 	}
+	p.jobs = possible
 	return nil
 }
 

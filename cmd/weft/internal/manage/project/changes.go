@@ -19,11 +19,11 @@ func (p *Plan) predictChanges(ctx context.Context) error {
 		p.notef("Warning: the unfinished run did not record what was closed. Check the project's ports and your firewall rules afterwards.")
 	}
 	if p.earlier != nil {
-		p.baseline.HostRoutes = p.earlier.Baseline.HostRoutes
+		p.baseline = p.earlier.Baseline
 	}
 	before, after := p.networksBefore(), p.networksAfter(p.added)
 	scope := p.scope()
-	prediction, err := scope.Predict(ctx, &p.baseline, p.attached(), before, after)
-	p.notes = slices.Concat(p.notes, prediction.Notes, lostSubnetsNote(scope.Moved(before, after), before, after))
+	notes, err := scope.Predict(ctx, &p.baseline, p.attached(), before, after)
+	p.notes = slices.Concat(p.notes, notes, lostSubnetsNote(scope.Moved(before, after), before, after))
 	return err
 }

@@ -21,6 +21,7 @@ type earlierJournal struct {
 	Running, Unhealthy []string
 	Mounts             map[string][]engine.Mount // It has all replicas.
 	Baseline           compare.Baseline
+	Probes             []compare.Probe
 	Others             []dependents.Other
 
 	path       string
@@ -51,15 +52,30 @@ func (p *Plan) readEarlierJournal(command string) error {
 		if recorded {
 			p.containers[i].State.Running = slices.Contains(j.Running, replicaOf(c))
 		}
-		for _, n := range j.Baseline.Networks {
-			if kept := n.Kept[replicaOf(c)]; kept != nil {
-				delete(n.Kept, replicaOf(c))
-				n.Kept[c.Name] = kept
-			}
-		}
+		j.rename(replicaOf(c), c.Name)
 	}
 	p.notef("An earlier command did not finish. The services that ran before it start again. If that is outdated, remove %s.", j.path)
 	return nil
+}
+
+// rename makes the checks know a replica by its container's name.
+func (j *earlierJournal) rename(replica, name string) {
+	for _, n := range j.Baseline.Networks {
+		renameKey(n.Kept, replica, name)
+	}
+	renameKey(j.Baseline.Replicas, replica, name)
+	for i, probe := range j.Probes {
+		if probe.Replica == replica {
+			j.Probes[i].Replica = name
+		}
+	}
+}
+
+func renameKey[V any](m map[string]V, from, to string) {
+	if value, found := m[from]; found {
+		delete(m, from)
+		m[to] = value
+	}
 }
 
 // separateUnfinished finds the containers that Compose was killed in replacing. A replica then exists twice, with the
@@ -106,9 +122,26 @@ func (j *earlierJournal) addTo(r *move.Request, client docker.Client) {
 	if j == nil {
 		return
 	}
-	r.Begun, r.Others = true, j.Others
+	r.Begun, r.Others, r.Probes = true, j.Others, j.Probes
 	if len(j.duplicates) > 0 {
 		r.CleanUp = append(r.CleanUp, client.Step(append([]string{"rm"}, j.duplicates...)...))
 	}
 	r.CleanUp = append(r.CleanUp, steps.Step{Do: func(context.Context) error { return safefile.Remove(j.path) }})
+}
+
+// addWrittenRanges completes a network of the journal, which lacks the addresses that containers must not get.
+func (p *Plan) addWrittenRanges(n *docker.Network, key string) {
+	for _, written := range p.config.Networks[key].IPAM.Config {
+		at := slices.IndexFunc(n.IPAM.Config, func(s engine.Subnet) bool { return s.Subnet == written["subnet"] })
+		if at < 0 {
+			continue
+		}
+		subnet := &n.IPAM.Config[at]
+		subnet.IPRange, _ = written["ip_range"].(string)
+		subnet.AuxiliaryAddresses = map[string]string{}
+		reserved, _ := written["aux_addresses"].(map[string]any)
+		for name, address := range reserved {
+			subnet.AuxiliaryAddresses[name] = fmt.Sprint(address)
+		}
+	}
 }

@@ -38,3 +38,22 @@ func TestPredecessorOfStartedContainerIsTheDuplicate(t *testing.T) {
 		t.Error("want only the older container removed")
 	}
 }
+
+func TestEarlierJournalKeepsItsChecksAndGetsTheWrittenRanges(t *testing.T) {
+	enterProject(t, texts{".weft-migrate-shop.json": `{"probes":[{"replica":"db-1","healthy":true}],"baseline":{"replicas":{"db-1":{}},
+		"networks":{"shop_lan":{"Name":"shop_lan","Driver":"macvlan","IPAM":{"Config":[{"Subnet":"192.0.2.0/24"}]}}}}}`})
+	p := livePlan(t, `services: {db: {networks: {lan: {}}}}
+networks:
+  lan: {name: shop_lan, ipam: {config: [{subnet: 192.0.2.0/24, ip_range: 192.0.2.128/25, aux_addresses: {nas: 192.0.2.130}}]}}`, nil)
+	p.files.base = []string{"compose.yaml"}
+	p.containers = []engine.Container{replicaAt(t, "db", 1, "")}
+	if err := p.readEarlierJournal("migrate"); err != nil {
+		t.Fatal(err)
+	}
+	lan := creatable(p.networksBefore()["shop_lan"])
+	p.addWrittenRanges(&lan, "lan")
+	got := fmt.Sprint(p.earlier.Probes[0].Replica, sortedKeys(p.earlier.Baseline.Replicas), lan.IPAM.Config)
+	if got != "shop-db-1[shop-db-1] [{192.0.2.0/24 192.0.2.128/25  map[nas:192.0.2.130]}]" {
+		t.Errorf("the probe's container, the observed ones, and the subnets of a rollback: %s", got)
+	}
+}

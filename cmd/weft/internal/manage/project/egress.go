@@ -11,8 +11,9 @@ import (
 	"github.com/weftnet/weft/internal/engine"
 )
 
-// chooseEgress keeps the programs working that read ports from Docker. A service that lacks only Traefik's label gets
-// that. For the others, their networks get egress=engine. If those would lose something, the user has to choose.
+// chooseEgress keeps the programs working that read ports from Docker. A service that lacks only Traefik's port
+// label gets the label. The networks of the other services get egress=engine. If a container would lose a path by that,
+// the user has to choose.
 func (p *Plan) chooseEgress(ctx context.Context, override map[string]network) error {
 	plain := p.networksAfter(override)
 	keys := map[string]string{}

@@ -2,7 +2,6 @@ package project
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,12 +14,8 @@ import (
 )
 
 // movedContainers returns the containers with their order, and with the endpoints that Compose would give new ones.
-func (p *Plan) movedContainers(ctx context.Context, after config) (list []move.Container, err error) {
-	containers := p.attached()
-	if _, err := p.options.Docker.ReadFixedMACs(ctx, containers); err != nil {
-		return nil, err
-	}
-	for _, c := range containers {
+func (p *Plan) movedContainers(after config) (list []move.Container, err error) {
+	for _, c := range p.attached() {
 		settings := p.orderOf(c)
 		settings.Wanted = map[string]engine.Endpoint{}
 		for _, key := range p.movingKeys() {

@@ -73,11 +73,11 @@ func (p *Plan) looksDetached(c engine.Container) bool {
 }
 
 // noteHooks names the services whose hooks the move leaves out. Only Compose runs them.
-func (p *Plan) noteHooks() {
+func (p *Plan) noteHooks(restarts func(service string) bool) {
 	var services []string
 	for _, c := range p.running() {
 		s := p.config.Services[c.Service]
-		if len(s.PostStart)+len(s.PreStop) > 0 && p.Restarts() && !slices.Contains(services, c.Service) {
+		if len(s.PostStart)+len(s.PreStop) > 0 && restarts(c.Service) && !slices.Contains(services, c.Service) {
 			services = append(services, c.Service)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/move"
@@ -80,6 +81,11 @@ func (pin *PinPlan) prepare(ctx context.Context) error {
 		services = append(services, a.Service)
 	}
 	p.noteRecreation(services)
+	p.noteHooks(func(service string) bool { return slices.Contains(services, service) })
+	p.planLostSidecars()
+	if len(p.recreated) > 0 {
+		p.notef("The earlier command has left %s without a network. Type afterwards: %s", strings.Join(p.recreated, ", "), p.recreateCommand())
+	}
 	return nil
 }
 

@@ -42,14 +42,14 @@ func (p *Plan) planMove(ctx context.Context) error {
 		return err
 	}
 	err = p.mover.Adopt(ctx, r)
-	if errors.As(err, new(move.ReconnectError)) && p.options.Undo {
-		return p.planOnlyEdits(ctx, r.Task, err)
+	if refusal, ok := errors.AsType[move.ReconnectError](err); ok && p.needsOnlyEdits(refusal) {
+		return p.planOnlyEdits(ctx, r, err)
 	}
 	if err != nil {
 		return err
 	}
 	p.noteNextUp(ctx, after)
-	p.noteHooks()
+	p.noteHooks(func(string) bool { return p.Restarts() })
 	return p.noteMissingChains(ctx)
 }
 
@@ -74,7 +74,7 @@ func (p *Plan) request(ctx context.Context, after config) (r move.Request, err e
 		}
 		r.Networks = append(r.Networks, n)
 	}
-	if r.Containers, err = p.movedContainers(ctx, after); err != nil {
+	if r.Containers, err = p.movedContainers(after); err != nil {
 		return r, err
 	}
 	p.earlier.addTo(&r, p.options.Docker)
@@ -102,6 +102,7 @@ func (p *Plan) replacement(ctx context.Context, key string) (r move.Replacement,
 		return r, nil
 	}
 	r.From = creatable(before)
+	p.addWrittenRanges(&r.From, key)
 	if len(before.Labels) == 0 { // Compose refuses a network without them.
 		r.From.Labels = map[string]string{labelPrefix + "project": p.config.Name, labelPrefix + "network": key}
 	}
@@ -121,14 +122,21 @@ func creatable(n compare.Network) docker.Network {
 	return d
 }
 
-// planOnlyEdits lets a project leave weft whose containers Docker cannot reconnect. The user recreates them.
-func (p *Plan) planOnlyEdits(ctx context.Context, t move.Task, cause error) error {
+// needsOnlyEdits reports whether a refusal must not be the end: the project wants to leave weft, or a killed command
+// of 1.4.0 has stopped it. Compose can recreate only the project's own containers.
+func (p *Plan) needsOnlyEdits(refusal move.ReconnectError) bool {
+	isOwn := slices.ContainsFunc(p.containers, func(c engine.Container) bool { return c.Name == refusal.Container })
+	return isOwn && (p.options.Undo || p.earlier != nil)
+}
+
+// planOnlyEdits changes the files of a project whose containers Docker cannot reconnect. The user recreates them.
+func (p *Plan) planOnlyEdits(ctx context.Context, r move.Request, cause error) error {
 	reason, _, _ := strings.Cut(cause.Error(), ";")
 	p.moving = nil
 	p.notef("weft only edits the files, because %s.", reason)
 	finish := p.composeCommandAfter("down") + " && " + p.upCommand()
-	t.Conclusion = []string{"The project still runs on weft. To finish, " + composetext.SaveNamedVolumes + ", then type: " + finish}
-	return p.mover.Adopt(ctx, move.Request{Task: t})
+	r.Conclusion = []string{"The networks have not moved yet. To finish, " + composetext.SaveNamedVolumes + ", then type: " + finish}
+	return p.mover.Adopt(ctx, move.Request{Task: r.Task, CleanUp: r.CleanUp})
 }
 
 // noteMissingChains warns if Docker could not create the bridges of a rollback.
@@ -154,6 +162,10 @@ func (p *Plan) Run(ctx context.Context, runner steps.Runner) (report []string, e
 		return slices.Concat([]string{p.nothingToDo()}, p.stoppedNote(), p.missingLabelsNote()), nil
 	}
 	report, err = p.mover.Run(ctx, runner)
+	if err != nil && p.earlier != nil && !p.options.Undo {
+		undo := steps.Line("weft", append(p.options.migrateArgs(), "--undo")...)
+		return report, fmt.Errorf("%w; the project's files still name weft, so before the next up, type: %s%s", err, p.options.Sudo, undo)
+	}
 	if err != nil {
 		return report, err
 	}
