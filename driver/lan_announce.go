@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/weftnet/weft/driver/internal/addresswatch"
 	"github.com/weftnet/weft/driver/internal/probe"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/internal/datapath"
@@ -36,6 +37,8 @@ type announcement struct {
 	sent    int
 	// finishProbe, if set, sends the rest of a split probe. Only an urgent announcement comes before it.
 	finishProbe func(context.Context)
+	// watch, if set, sends the last frame, at the first request for the address. Until then, the switch may pass nothing.
+	watch *addresswatch.State
 }
 
 // announceJoinedLocked announces an endpoint that has just joined, or queues it for Announce. Endpoints on a LAN are
@@ -108,6 +111,9 @@ func (d *Driver) noteStartOnLANLocked(n *network, e *endpoint, a netip.Prefix, x
 	}
 	x.Addrs = []netip.Prefix{a}
 	x.Urgent = d.pacedLAN.StartingOnLAN(a.Addr(), datapath.Start{EngineSilent: n.rec.Options.EngineSilent, Announce: when})
+	if !n.rec.Options.NoProbe && a == e.rec.Addrs[0] && e.rec.MAC != (datapath.MAC{}) {
+		x.watch = &e.watch
+	}
 	if split {
 		x.finishProbe = func(ctx context.Context) { d.finishSplitProbe(ctx, e, a) }
 		x.Obsolete = func() bool {
@@ -127,6 +133,7 @@ func (d *Driver) noteStopOnLANLocked(n *network, e *endpoint, heldUntilNow bool)
 	}
 	d.known.Stopped(e.rec.ID, heldUntilNow, d.now())
 	d.known.Departed(e.rec.Addrs, e.rec.MAC, d.now())
+	supervise.Wake(d.watchDue)
 }
 
 // announceThroughMacvlanLocked sends an announcement through the container's own interface, before the engine takes it,
@@ -179,6 +186,11 @@ func (d *Driver) announceOnLAN(ctx context.Context, x announcement) {
 		x.finishProbe(ctx)
 	}
 	for ; x.sent < announceTimes; x.sent++ {
+		if x.watch != nil && x.sent == announceTimes-1 {
+			x.watch.AnnounceWhenAsked()
+			supervise.Wake(d.watchDue)
+			return
+		}
 		if x.sent > 0 && !supervise.Sleep(ctx, announceInterval) {
 			return
 		}

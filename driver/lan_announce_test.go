@@ -84,7 +84,7 @@ func TestSplitProbeIsFinishedBeforeAnyAnnouncement(t *testing.T) {
 		t.Fatalf("before the start: %+v, and %d announcements", sent, p.announced)
 	}
 	p.sendAnnouncements(t)
-	if len(p.probes) != 2 || p.probes[1].Part != datapath.RemainingFrames || p.announced != announceTimes {
+	if len(p.probes) != 2 || p.probes[1].Part != datapath.RemainingFrames || p.announced != announceTimes-1 { // The last waits for a request.
 		t.Errorf("probes %+v, and %d announcements", p.probes, p.announced)
 	}
 }

@@ -12,10 +12,10 @@ import (
 
 	"github.com/weftnet/weft/driver/internal/probe"
 	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/allocation"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/errtext"
+	"github.com/weftnet/weft/internal/supervise"
 	"github.com/weftnet/weft/internal/swarm"
 )
 
@@ -186,22 +186,12 @@ func (d *Driver) lateReplyHandler(n *network, key probe.Key) func(from datapath.
 
 func (d *Driver) warnOfConflict(n *network, a netip.Addr, device datapath.MAC) {
 	d.log.WithField("network", n.id).Warnf("address %s: assigned to a container, but %s answers for it too; see weft doctor", a, device)
+	supervise.Wake(d.watchDue)
 }
 
 // probeTimeoutError returns the error for a call that has ended before its probe.
 func probeTimeoutError(ctx context.Context, a netip.Addr) error {
 	return fmt.Errorf("address %s: no time was left to probe the LAN for it at a rate that switches accept (%w); try again", a, ctx.Err())
-}
-
-// conflictsLocked returns the devices that have replied late for the addresses of an endpoint.
-// The caller holds d.mu.
-func (d *Driver) conflictsLocked(n *network, e *endpoint) (list []status.Conflict) {
-	for _, a := range e.rec.Addrs {
-		if device, found := d.known.Conflict(probe.Key{Link: n.lanLinkLocked(), Addr: a.Addr()}); found {
-			list = append(list, status.Conflict{Address: a.Addr(), MAC: device})
-		}
-	}
-	return list
 }
 
 // recentlyProbedLocked reports whether a probe that still counts has found an address free, for any network on a link.

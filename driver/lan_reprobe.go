@@ -52,6 +52,10 @@ func (d *Driver) scheduleReprobeLocked(n *network, e *endpoint) {
 	for _, a := range e.rec.Addrs {
 		unfinished = unfinished || d.known.Unfinished(probe.Key{Link: link, Addr: a.Addr()})
 	}
+	if unfinished {
+		e.watch.StartedUnchecked()
+	}
+	supervise.Wake(d.watchDue)
 	if !unfinished && !signs.LeaseInDoubt {
 		return
 	}
@@ -76,7 +80,7 @@ func (d *Driver) finishSplitProbe(ctx context.Context, e *endpoint, a netip.Pref
 		return
 	}
 	for _, l := range d.probedLANs() {
-		if _, running := l.endpoints[e]; !running {
+		if _, running := l.endpoints[e]; !running || d.hasConflict(l.n, e) {
 			continue
 		}
 		p := datapath.Probe{Link: l.link, Addr: a.Addr(), Part: datapath.RemainingFrames}
@@ -94,7 +98,7 @@ type probedLAN struct {
 	rec       record.Network
 	link      string
 	gateway   netip.Addr
-	endpoints map[*endpoint]record.Endpoint // the running endpoints without a known conflict
+	endpoints map[*endpoint]record.Endpoint // the running ones
 }
 
 func (d *Driver) probedLANs() (list []probedLAN) {
@@ -109,7 +113,7 @@ func (d *Driver) probedLANs() (list []probedLAN) {
 			l.gateway = cmp.Or(n.router.Gateway, s.Router())
 		}
 		for _, e := range n.endpoints {
-			if e.holdsLocked() && (e.joined || e.loaded) && d.conflictsLocked(n, e) == nil {
+			if e.holdsLocked() && (e.joined || e.loaded) {
 				l.endpoints[e] = e.rec
 			}
 		}
@@ -118,12 +122,21 @@ func (d *Driver) probedLANs() (list []probedLAN) {
 	return list
 }
 
+func (d *Driver) hasConflict(n *network, e *endpoint) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.conflictsLocked(n, e) != nil
+}
+
 // reprobeAll sends the probes that are due, and reports whether any address was in doubt.
 func (d *Driver) reprobeAll(ctx context.Context) (inDoubt bool) {
 	for _, l := range d.probedLANs() {
 		carrierChanges := sync.OnceValue(func() int { return d.pacedLAN.CarrierChanges(l.link) })
 		due := map[*endpoint]probe.Signs{}
 		for e, rec := range l.endpoints {
+			if d.hasConflict(l.n, e) { // The address watch follows it.
+				continue
+			}
 			signs := d.leaseSigns(l.rec, rec)
 			if signs.LeaseInDoubt {
 				e.reprobe.CompareAndSwap(nil, new(probe.Schedule))
@@ -151,6 +164,10 @@ func (d *Driver) reprobeLAN(ctx context.Context, l probedLAN, due map[*endpoint]
 	router, reached := d.probeGateway(ctx, l)
 	for e, signs := range due {
 		err := d.reprobeEndpoint(ctx, l, e, router)
+		if err == nil && reached {
+			e.watch.ReachedLAN()
+			supervise.Wake(d.watchDue)
+		}
 		if err == nil && reached && !signs.LeaseInDoubt {
 			e.reprobe.Store(nil)
 		} else {

@@ -261,7 +261,7 @@ func followIgnoredPorts(u advisee) {
 func followSudo(u advisee) {
 	// The user can use Docker, but not read its data directory.
 	const user = `setpriv --reuid=65534 "$0" `
-	u.types(`weft migrate && compose up -d && socket=${DOCKER_HOST#unix://} && chmod 666 "$socket" && chmod a+x "${socket%/*}"`)
+	u.types(`weft migrate && compose up -d && socket=${DOCKER_HOST#unix://} && chmod 666 "$socket" && chmod a+x "${socket%/*}" "${socket%/*/*}"`)
 	u.follows(u.isRefused(user+"migrate --undo --yes"), "needs root.*type: sudo")
 	u.worksOn("bridge")
 }

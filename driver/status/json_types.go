@@ -163,7 +163,7 @@ type Endpoint struct {
 	Created time.Time `json:"created"`
 	// Router is the IPv4 gateway on a LAN that the container got at its start.
 	Router netip.Addr `json:"router,omitzero"`
-	// Conflicts has the devices on the LAN that answered for an address after the container had got it.
+	// Conflicts has the devices on the LAN that have an address of the container too.
 	Conflicts []Conflict `json:"conflicts,omitempty"`
 	// ClosedPorts has the published ports that a disconnect from another network has closed, as written after -p.
 	ClosedPorts []string `json:"closedPorts,omitempty"`
@@ -209,6 +209,11 @@ type Endpoint struct {
 type Conflict struct {
 	Address netip.Addr   `json:"address"`
 	MAC     datapath.MAC `json:"mac"`
+	// Copy is set if the device is a copy of the container, on the host whose card has the MAC address Host.
+	Copy bool         `json:"copy,omitempty"`
+	Host datapath.MAC `json:"host,omitzero"`
+	// GaveWay is set while this host keeps its container off the LAN.
+	GaveWay bool `json:"gaveWay,omitempty"`
 }
 
 // Options returns the endpoint's groups and rates, as users write them, and why it is not announced.

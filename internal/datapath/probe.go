@@ -25,6 +25,10 @@ type Probe struct {
 	// not count. Nor do the frames of the MAC addresses in Ignore.
 	OwnersOnly bool
 	Ignore     []MAC
+	// Only, if set, is the one MAC address whose frames count. With Twice, it must answer one frame twice, because a
+	// container of this host answers too.
+	Only  MAC
+	Twice bool
 	// Leaseholder is the container's MAC address, if that has leased Addr. A router may answer ARP for its clients, so a
 	// reply in that name counts only if the frame comes from there too.
 	Leaseholder MAC

@@ -64,6 +64,8 @@ type Kernel struct {
 
 	lanRate         lan.RateLimit
 	neighborProxies lan.NeighborProxies
+	addressWatches  lan.AddressWatches
+	ownMACs         ownMACs
 	sourceFilters   *netdev.SourceFilters
 	hostRedirects   *netdev.HostRedirects
 

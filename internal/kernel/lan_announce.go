@@ -29,7 +29,7 @@ func (k *Kernel) Announce(link string, a netip.Addr, mac datapath.MAC) error {
 	if mac == (datapath.MAC{}) {
 		mac = own.MAC
 	}
-	if err := k.lan.Announce(own.Index, a, mac); err != nil {
+	if err := k.lan.Announce(own.Index, a, mac, datapath.MAC{}); err != nil {
 		return fmt.Errorf("announce %s on %s: %w", a, link, err)
 	}
 	if err := k.neigh.UpdateNeighbor(own.Index, a, mac); err != nil {
@@ -44,7 +44,8 @@ func (k *Kernel) StartingOnLAN(a netip.Addr, s datapath.Start) (announceNow bool
 	return k.lanRate.Starting(a, s)
 }
 
-// AnnounceOnLAN is like [Kernel.Announce], but waits until the rate limit allows each frame.
+// AnnounceOnLAN is like [Kernel.Announce], but waits until the rate limit allows each frame, and signs it with the
+// MAC address of the link.
 func (k *Kernel) AnnounceOnLAN(ctx context.Context, x datapath.Announcement) error {
 	if err := k.announceOnLAN(ctx, x); err != nil {
 		return fmt.Errorf("announce %s on %s: %w", x.Addrs, x.Link, err)
@@ -65,7 +66,7 @@ func (k *Kernel) announceOnLAN(ctx context.Context, x datapath.Announcement) err
 			return err
 		}
 	}
-	send := func(index int) error { return k.sendAnnouncements(ctx, index, x) }
+	send := func(index int) error { return k.sendAnnouncements(ctx, index, x, link.MAC) }
 	if x.Macvlan == "" {
 		return send(link.Index)
 	}
@@ -86,13 +87,13 @@ func (k *Kernel) updateOwnNeighbors(index int, a netip.Addr, mac datapath.MAC) e
 	return k.neigh.UpdateNeighbor(index, a, mac)
 }
 
-func (k *Kernel) sendAnnouncements(ctx context.Context, index int, x datapath.Announcement) error {
+func (k *Kernel) sendAnnouncements(ctx context.Context, index int, x datapath.Announcement, host datapath.MAC) error {
 	for _, a := range x.Addrs {
 		err := k.lanRate.Announce(ctx, a.Addr(), x.Urgent, func() error {
 			if x.Obsolete != nil && x.Obsolete() {
 				return errObsolete
 			}
-			return k.lan.Announce(index, a.Addr(), x.MAC)
+			return k.lan.Announce(index, a.Addr(), x.MAC, host)
 		})
 		if err != nil {
 			return err

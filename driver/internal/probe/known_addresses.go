@@ -183,7 +183,16 @@ func (t *KnownAddresses) Shared(k Key, endpoint string, device datapath.MAC, now
 	*t.changeLocked(k, now) = entry{holder: Holder{Endpoint: endpoint}, running: true, changed: now, failed: true, conflict: device}
 }
 
-// Conflict returns the device that has replied after the probe of an address.
+// Resolved records that the device has given an address up. The next container still gets a whole probe.
+func (t *KnownAddresses) Resolved(k Key) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.entries[k]; e != nil {
+		e.conflict = datapath.MAC{}
+	}
+}
+
+// Conflict returns the device that has an address besides its container.
 func (t *KnownAddresses) Conflict(k Key) (device datapath.MAC, found bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

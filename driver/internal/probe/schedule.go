@@ -34,3 +34,10 @@ func (s Schedule) After(signs Signs, now time.Time) Schedule {
 	}
 	return Schedule{signs: signs, pause: pause, next: now.Add(pause)}
 }
+
+// Postponed returns the schedule after news that saves a probe.
+func (s Schedule) Postponed(now time.Time) Schedule {
+	s.pause = max(s.pause, firstPause)
+	s.next = now.Add(s.pause)
+	return s
+}

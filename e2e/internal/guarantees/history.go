@@ -65,11 +65,12 @@ const (
 	routerReserves Kind = "router-reserves" // an address for the container's MAC address
 	routerFull     Kind = "router-full"     // guests lease all free addresses
 	prefixChanges  Kind = "prefix-changes"
-	phoneJoins     Kind = "phone-joins"   // it leases the lowest free address
-	phoneSleeps    Kind = "phone-sleeps"  // it keeps its lease, and answers no probe
-	leaseTaken     Kind = "lease-taken"   // the router gives a running container's address to the phone, and hours pass
-	printerTakes   Kind = "printer-takes" // it is configured with the container's last address
-	devicesLeave   Kind = "devices-leave" // phone, printer and guests
+	phoneJoins     Kind = "phone-joins"      // it leases the lowest free address
+	phoneSleeps    Kind = "phone-sleeps"     // it keeps its lease, and answers no probe
+	leaseTaken     Kind = "lease-taken"      // the router gives a running container's address to the phone, and hours pass
+	printerTakes   Kind = "printer-takes"    // it is configured with the container's last address
+	oldHostReturns Kind = "old-host-returns" // another host boots with a copy of the container, and is switched off again
+	devicesLeave   Kind = "devices-leave"    // phone, printer and guests
 
 	// These happen only before Docker 29.
 	pin   Kind = "pin"   // weft address pin
@@ -103,16 +104,17 @@ const (
 	stopFirst    = "stop-first"
 	startFirst   = "start-first"
 
-	withMAC  = "mac"       // --mac-address
-	ipFree   = "ip-free"   // an unused address of the router's or the network's range
-	ipStatic = "ip-static" // an address outside all ranges
-	ipOf     = "ip-of-"    // the address that somebody has, or had last
-	slowly   = "slowly"    // the device answers ARP late
-	overIPv6 = "ipv6"
-	minutes  = "minutes"
-	hours    = "hours"
-	anHour   = "hour"
-	aYear    = "year"
+	withMAC   = "mac"       // --mac-address
+	ipFree    = "ip-free"   // an unused address of the router's or the network's range
+	ipStatic  = "ip-static" // an address outside all ranges
+	ipOf      = "ip-of-"    // the address that somebody has, or had last
+	slowly    = "slowly"    // the device answers ARP late
+	unplugged = "unplugged" // the host gets its cable after the start of its containers
+	overIPv6  = "ipv6"
+	minutes   = "minutes"
+	hours     = "hours"
+	anHour    = "hour"
+	aYear     = "year"
 
 	longOutage   = "long-outage" // it outlasts the leases, and the router is late
 	cardAdded    = "card-added"  // from now on, a new card name swaps the names of two cards

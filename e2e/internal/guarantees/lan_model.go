@@ -82,6 +82,8 @@ func (m *model) possibleOnLAN(e Event) bool {
 		return named && !running
 	case leaseTaken:
 		return running && m.routerAnswers()
+	case oldHostReturns:
+		return running && !m.cableOut
 	case phoneSleeps:
 		return m.phoneAwake
 	case prefixChanges:

@@ -79,6 +79,8 @@ var lanIncidents = []syntax{
 	{kind: routerFull},
 	{kind: lastRelease},
 	{kind: upgrade},
+	// Only saved histories have this, because the second host takes seconds.
+	{kind: oldHostReturns, container: true, options: []string{"", unplugged}},
 }
 
 // stories are what happens in homes. A and B stand for two names, NET for a network, and a|b for one of these words, of

@@ -46,6 +46,9 @@ func (r *runner) play(e Event) error {
 		r.record(e)
 		r.playNeighbors(e)
 		return nil
+	case oldHostReturns:
+		r.record(e)
+		return r.playOldHost(e)
 	case pin:
 		return r.pin(e)
 	case unpin:

@@ -5,6 +5,7 @@ package guarantees
 import (
 	"net/netip"
 	"slices"
+	"testing"
 	"time"
 
 	"github.com/weftnet/weft/internal/admin"
@@ -34,10 +35,14 @@ type shownLease struct {
 type shownConflict struct {
 	Address netip.Addr
 	MAC     string
+	GaveWay bool
 }
 
-func (r *runner) status() (s shownStatus) {
-	waittest.For(r.t, "weft's status", func() error { return admin.Get(r.t.Context(), r.engine.adminSocket(), admin.PathStatus, &s) })
+func (r *runner) status() shownStatus { return statusOf(r.t, r.engine) }
+
+func statusOf(t *testing.T, e engine) (s shownStatus) {
+	t.Helper()
+	waittest.For(t, "weft's status", func() error { return admin.Get(t.Context(), e.adminSocket(), admin.PathStatus, &s) })
 	return s
 }
 
@@ -67,11 +72,13 @@ func (s shownStatus) lease(ip netip.Addr) shownLease {
 
 func (l shownLease) isGood() bool { return l.Address.IsValid() && l.Trouble == "" }
 
-func (s shownStatus) hasConflict(ip netip.Addr, mac string) bool {
+func (s shownStatus) conflicts() (list []shownConflict) {
 	for _, endpoint := range s.Endpoints {
-		if slices.Contains(endpoint.Conflicts, shownConflict{ip, mac}) {
-			return true
-		}
+		list = append(list, endpoint.Conflicts...)
 	}
-	return false
+	return list
+}
+
+func (s shownStatus) hasConflict(ip netip.Addr, mac string) bool {
+	return slices.Contains(s.conflicts(), shownConflict{Address: ip, MAC: mac})
 }

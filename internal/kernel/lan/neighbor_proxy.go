@@ -196,29 +196,24 @@ func listenForRequests(index int, targets []netip.Addr) (_ *os.File, err error) 
 
 // requestFilter passes ARP packets and neighbor solicitations whose target ends in the same four bytes as one of targets.
 func requestFilter(targets []netip.Addr) []unix.SockFilter {
-	const (
-		load  = unix.BPF_LD | unix.BPF_ABS
-		equal = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
-		ret   = unix.BPF_RET | unix.BPF_K
-	)
 	filter := []unix.SockFilter{
-		{Code: load | unix.BPF_H, K: 12}, // load the EtherType
-		{Code: equal, K: unix.ETH_P_ARP, Jt: 8},
-		{Code: equal, K: unix.ETH_P_IPV6, Jf: 6},
-		{Code: load | unix.BPF_B, K: ethernetLen + 6}, // load the IPv6 next header field
-		{Code: equal, K: unix.IPPROTO_ICMPV6, Jf: 4},
-		{Code: load | unix.BPF_B, K: ethernetLen + ipv6Len}, // load the ICMPv6 type
-		{Code: equal, K: typeSolicit, Jf: 2},
-		{Code: load | unix.BPF_W, K: ethernetLen + neighborLen - 4}, // load the end of the IPv6 target
-		{Code: unix.BPF_JMP | unix.BPF_JA, K: 2},
-		{Code: ret, K: 0},
-		{Code: load | unix.BPF_W, K: ethernetLen + arpLen - 4}, // load the ARP target
+		{Code: loadHalf, K: 12}, // load the EtherType
+		{Code: jumpEqual, K: unix.ETH_P_ARP, Jt: 8},
+		{Code: jumpEqual, K: unix.ETH_P_IPV6, Jf: 6},
+		{Code: loadByte, K: ethernetLen + 6}, // load the IPv6 next header field
+		{Code: jumpEqual, K: unix.IPPROTO_ICMPV6, Jf: 4},
+		{Code: loadByte, K: ethernetLen + ipv6Len}, // load the ICMPv6 type
+		{Code: jumpEqual, K: typeSolicit, Jf: 2},
+		{Code: loadWord, K: ethernetLen + neighborLen - 4}, // load the end of the IPv6 target
+		{Code: jump, K: 2},
+		{Code: keepBytes, K: 0},
+		{Code: loadWord, K: ethernetLen + arpLen - 4}, // load the ARP target
 	}
 	for _, a := range targets {
 		b := a.As16()
 		filter = append(filter,
-			unix.SockFilter{Code: equal, K: binary.BigEndian.Uint32(b[12:]), Jf: 1},
-			unix.SockFilter{Code: ret, K: ethernetLen + neighborLen})
+			unix.SockFilter{Code: jumpEqual, K: binary.BigEndian.Uint32(b[12:]), Jf: 1},
+			unix.SockFilter{Code: keepBytes, K: ethernetLen + neighborLen})
 	}
-	return append(filter, unix.SockFilter{Code: ret, K: 0})
+	return append(filter, unix.SockFilter{Code: keepBytes, K: 0})
 }

@@ -42,12 +42,14 @@ func (r *RateLimit) Probe(ctx context.Context, index int, p datapath.Probe, inte
 	frames, wait := probeFrames(p, interval)
 	q.ignored = p.Ignore
 	q.leaseholder = p.Leaseholder
+	q.only, q.twice = p.Only, p.Twice
 	claim := q.claim
 	if p.OwnersOnly {
 		claim = q.lateClaim
 	}
 	send := func() error {
 		holder, taken = q.readQueued(claim) // frames may have filled the socket while the probe waited for its turn
+		q.replies = 0
 		return q.send()
 	}
 	for _, kind := range frames {
@@ -91,6 +93,9 @@ type prober struct {
 	own         datapath.MAC // the MAC address of the probing link
 	ignored     []datapath.MAC
 	leaseholder datapath.MAC
+	only        datapath.MAC
+	twice       bool
+	replies     int // since the last frame
 	request     []byte
 	to          *unix.SockaddrLinklayer
 	file        *os.File // the socket is non-blocking, so waiting occupies no thread
@@ -150,19 +155,14 @@ func newProber(index int, a netip.Addr) (_ *prober, err error) {
 // filterNeighbors limits the socket to two types of neighbor discovery, and joins the multicast groups to which replies
 // and the probes of other devices are sent.
 func filterNeighbors(fd, index int, solicited datapath.MAC, firstType, secondType uint32) error {
-	const (
-		load  = unix.BPF_LD | unix.BPF_B | unix.BPF_ABS
-		equal = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
-		ret   = unix.BPF_RET | unix.BPF_K
-	)
 	filter := []unix.SockFilter{
-		{Code: load, K: 6}, // load the IPv6 next header field
-		{Code: equal, K: unix.IPPROTO_ICMPV6, Jf: 4},
-		{Code: load, K: 40}, // load the ICMPv6 type
-		{Code: equal, K: firstType, Jt: 1},
-		{Code: equal, K: secondType, Jf: 1},
-		{Code: ret, K: neighborLen},
-		{Code: ret, K: 0},
+		{Code: loadByte, K: 6}, // load the IPv6 next header field
+		{Code: jumpEqual, K: unix.IPPROTO_ICMPV6, Jf: 4},
+		{Code: loadByte, K: 40}, // load the ICMPv6 type
+		{Code: jumpEqual, K: firstType, Jt: 1},
+		{Code: jumpEqual, K: secondType, Jf: 1},
+		{Code: keepBytes, K: neighborLen},
+		{Code: keepBytes, K: 0},
 	}
 	prog := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
 	if err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &prog); err != nil {
@@ -278,8 +278,13 @@ func (q *prober) readFrame(fd int, parse claimParser) (holder datapath.MAC, take
 	if ll, ok := name.(*unix.SockaddrLinklayer); !ok || ll.Pkttype > unix.PACKET_MULTICAST {
 		return datapath.MAC{}, false, nil
 	}
-	if a, holder := parse(b[:n], sourceOf(name)); a == q.addr && !slices.Contains(q.ignored, holder) {
-		return holder, true, nil
+	a, holder := parse(b[:n], sourceOf(name))
+	if a != q.addr || slices.Contains(q.ignored, holder) || q.only != (datapath.MAC{}) && holder != q.only {
+		return datapath.MAC{}, false, nil
 	}
-	return datapath.MAC{}, false, nil
+	q.replies++
+	if q.twice && q.replies == 1 {
+		return datapath.MAC{}, false, nil
+	}
+	return holder, true, nil
 }

@@ -157,10 +157,10 @@ func TestLateConflictIgnoresProbesAndProxies(t *testing.T) {
 		want   bool
 	}{
 		{"reply to the probe", v4, arp{from: netip.IPv4Unspecified(), to: v4}.reply(device), true},
-		{"announcement", v4, announcement(v4, device)[ethernetLen:], true},
+		{"announcement", v4, announcement(v4, device, datapath.MAC{})[ethernetLen:], true},
 		{"reply to an ordinary request", v4, arp{from: v4.Next(), to: v4}.reply(device), false},
 		{"another's probe", v4, arpProbe(device, v4), false},
-		{"reply to the probe", v6, announcement(v6, device)[ethernetLen:], true},
+		{"reply to the probe", v6, announcement(v6, device, datapath.MAC{})[ethernetLen:], true},
 		{"reply to an ordinary request", v6, advertisement(v6, v6.Next(), device, flagSolicited), false},
 		{"another's probe", v6, solicitation(v6), false},
 	} {

@@ -5,10 +5,11 @@
 //   - [Markers] set the DSCP and priority of a container's packets, and send them through its shaper.
 //   - [HostRedirects] lead LAN containers to the host's addresses outside their subnets.
 //   - [SourceFilters] keep the MAC addresses of host sub-interfaces off the LAN.
+//   - [Mutes] keep a container off the LAN while another host runs its copy.
 //
 // It owns the table netdev weft (weft_NAME for another instance).
 //
-// All six share one reconciler. A manager describes its chains as a chainGroup, and a transaction creates the group,
+// All share one reconciler. A manager describes its chains as a chainGroup, and a transaction creates the group,
 // replaces its chains if their type, hook, priority, link or rule comments differ, or deletes it.
 //
 // It caches no kernel state: a change queries only the objects that it affects, by name, so its

@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -133,6 +134,12 @@ func endpoints(enc *encoder, l *hoststatus.Snapshot, holders *hoststatus.Holders
 		states[e.State]++
 	}
 	byLabel(enc, "weft_endpoints", "Endpoints by their state in weft status.", "state", states)
+	enc.metric("weft_address_conflicts", gauge, "Always 1: the device with this MAC address, or a copy on that host, has a container's address too.")
+	for _, e := range l.Endpoints {
+		for _, c := range e.Conflicts {
+			enc.add(1, "network", terminal.Short(e.Network), "container", nameOf(e, holders), "address", c.Address.String(), "mac", cmp.Or(c.Host, c.MAC).String())
+		}
+	}
 	for _, c := range linkCounters {
 		enc.metric("weft_endpoint_"+c.name+"_total", counter, c.help+" at each endpoint.")
 		for _, e := range l.Endpoints {

@@ -52,7 +52,7 @@ func (j journal) leavesWeft() bool {
 
 func (p *Plan) journalPath() string { return filepath.Join(p.info.DockerRootDir, journalName) }
 
-var errBusy = errors.New("another weft migrate, weft network update or weft address pin, or a command that it started, is running; wait until it ends")
+var errBusy = errors.New("another move, update or pin, or a command that it started, is running; wait until it ends")
 
 // lockJournal keeps out the moves of all networks, since they can share containers.
 func (p *Plan) lockJournal() (err error) {

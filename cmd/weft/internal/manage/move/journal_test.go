@@ -165,7 +165,7 @@ func TestSecondMoveIsLockedOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer first.Close()
-	if err := planIn(dir).lockJournal(); !strings.Contains(fmt.Sprint(err), "another weft migrate") {
+	if err := planIn(dir).lockJournal(); !strings.Contains(fmt.Sprint(err), "another move") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -70,8 +70,11 @@ func (f Finding) Doing(format string, args ...any) Finding {
 	return f
 }
 
-// ForContainer puts a container's name, if it is known, into a remedy that ends with its restart.
+// ForContainer puts a container's name, if it is known, into a remedy that ends with its stop or restart.
 func (f Finding) ForContainer(name string) Finding {
+	if before, stops := strings.CutSuffix(f.Do, stop+"CONTAINER"); stops && name != "" {
+		f.Do = before + stop + name
+	}
 	if name == "" || !strings.Contains(f.Do, restart) {
 		return f
 	}
@@ -79,7 +82,7 @@ func (f Finding) ForContainer(name string) Finding {
 	return f.RestartingBy(remedy.Restart(name))
 }
 
-const restart = "docker restart "
+const restart, stop = "docker restart ", "docker stop "
 
 // RestartingBy replaces the restart at the end of the remedy. The caution goes to Follows, so that a command stays one.
 func (f Finding) RestartingBy(advice remedy.Advice) Finding {

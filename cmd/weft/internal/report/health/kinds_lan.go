@@ -6,6 +6,8 @@ const (
 	NetworkCut         Code = "network-cut"
 	ParentRenumbered   Code = "parent-renumbered"
 	AddressConflict    Code = "address-conflict"
+	ContainerRunsTwice Code = "container-runs-twice"
+	ContainerGaveWay   Code = "container-gave-way"
 	AddressChanged     Code = "address-changed"
 	GatewayOutdated    Code = "gateway-outdated"
 	RouterChanged      Code = "router-changed"
@@ -50,6 +52,16 @@ func lanKinds() map[Code]Kind {
 			Severity: Error, Title: "a device on the LAN has a container's address",
 			Follows: "clients reach sometimes the container and sometimes the device",
 			Do:      "give the device another address, or the container (with --ip or a reservation); then: docker restart CONTAINER",
+		},
+		ContainerRunsTwice: {
+			Severity: Error, Title: "a container also runs on another host",
+			Follows: "both copies have one IP and MAC address, so clients reach sometimes one and sometimes the other",
+			Do:      "stop one of the two; for the one on this host, type: docker stop CONTAINER",
+		},
+		ContainerGaveWay: {
+			Severity: Error, Title: "a container is cut off from the LAN, because its copy runs on another host", Cuts: true,
+			Follows: "clients reach that copy; this one gets the address back when the copy has gone",
+			Do:      "stop one of the two; for the one on this host, type: docker stop CONTAINER",
 		},
 		AddressChanged: {
 			Severity: Note, Title: "a container did not get its previous address",

@@ -7,14 +7,14 @@ import (
 	"github.com/weftnet/weft/internal/listing"
 )
 
-// needRestart has the findings that weft cannot repair in a running container.
-var needRestart = []health.Code{health.AddressConflict, health.GatewayOutdated, health.LeaseRefused}
+// unrepairable has the findings that weft cannot repair in a running container.
+var unrepairable = []health.Code{health.AddressConflict, health.ContainerRunsTwice, health.ContainerGaveWay, health.GatewayOutdated, health.LeaseRefused}
 
-// AddErrors gives each container the findings about its endpoints and addresses that need a restart. list is what Merge
+// AddErrors gives each container the findings about its endpoints and addresses that weft cannot repair. list is what Merge
 // has returned for containers.
 func AddErrors(list []Container, containers []listing.Summary, findings []health.Finding) {
 	for _, f := range findings {
-		if !slices.Contains(needRestart, f.Code) {
+		if !slices.Contains(unrepairable, f.Code) {
 			continue
 		}
 		for i, c := range containers {
