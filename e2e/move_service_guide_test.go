@@ -167,26 +167,42 @@ func (r *moveReader) replacesDeadHost() {
 	err := runAtFixedAddress(one, "green", movingOverlayAddress)
 	r.wantText(fmt.Sprint(err), "host host2 does not answer")
 	one.Must(t, "rm", "on-green")
+	forget := r.next("cluster forget")
+	r.host1.types(forget)
+	r.host3.types(forget)
 	r.host1.types("sudo weft address takeover host2 --force")
 	r.startsFixedAddresses(one)
 }
 
-// cleansUpReturnedHost checks what the second host has started again, and removes it.
+// cleansUpReturnedHost checks what the second host has started again, removes it, and lets the host join.
 func (r *moveReader) cleansUpReturnedHost() {
 	t, two := r.t, r.host2.e
 	two.WaitPlugin(t)
-	for _, container := range []string{"on-lan", "on-green"} {
-		r.awaitsText("doctor names "+container+", whose address has moved", container, func() (string, error) {
-			return r.host2.tries("sudo weft doctor || true")
+	for _, words := range []string{"on-lan", "on-green", "by host host1, host host3", "notes", "weft cluster join --again"} {
+		r.awaitsText("doctor says "+words, words, func() (string, error) {
+			out, err := r.host2.tries("sudo weft doctor || true")
+			return strings.Join(strings.Fields(out), " "), err
 		})
 	}
 	r.awaitsText("the service runs twice", "true", func() (string, error) {
 		return two.Docker("inspect", "-f", "{{.State.Running}}", "notes")
 	})
+	for _, m := range []groupMember{r.host1, r.host3} {
+		if out := m.types("sudo weft cluster ps; sudo weft status peers"); strings.Contains(out, "host2") {
+			t.Errorf("%s knows the forgotten host:\n%s", m.e.Name, out)
+		}
+	}
+	moved := "(" + r.host1.e.Address(t, "notes", "green") + ":80)"
+	for range 4 {
+		r.wantText(r.host3.types(strings.Replace(r.fromOverlay, "-qO-", "-O-", 1)), moved)
+	}
 	r.wantFixedAddressesAnswer()
 	two.Must(t, "rm", "-f", "on-lan", "on-green")
 
 	r.host2.types(toTestLAN(r.next("compose down")))
+	r.wantText(r.host2.types(r.next("cluster join")), "Joined host1, host3.")
+	r.host1.e.AwaitPeerState(t, "host2", "reachable")
+	r.host3.e.AwaitPeerState(t, "host2", "reachable")
 	r.host1.types(r.next("compose restart"))
 	r.wantNamesLeadTo(r.host1.e)
 }

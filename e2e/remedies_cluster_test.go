@@ -38,6 +38,18 @@ var twoHostCases = []remedyCase{
 		check: inOrder(moveToHost(0), overlayCarries),
 	},
 	{
+		finding: "host-forgotten",
+		setUp:   startOnOverlay, fault: forgetFirstHost,
+		says:  []string{"first remove"},
+		types: []string{"weft cluster join --again"},
+		check: overlayCarries,
+	},
+	{
+		finding: "host-forgotten", when: "with a token",
+		setUp: startOnOverlay, fault: forgetFirstHost,
+		first: inOrder(joinSecondHost, overlayCarries), types: []string{"weft cluster join --again"},
+	},
+	{
 		finding: "host-id-duplicate",
 		fault:   cloneSecondHost,
 		says:    []string{"on the copy"},
@@ -98,6 +110,14 @@ func startOnOverlay(u *siteUser) {
 func overlayCarries(u *siteUser) {
 	u.hosts[0].Dials(u.t, "web", u.hosts[1].Address(u.t, "db", "blue"), "db")
 	wantNoWarningOfDoctor(u.t, u.hosts...)
+}
+
+// forgetFirstHost has the second host forget the first, whose plugin is off meanwhile.
+func forgetFirstHost(u *siteUser) {
+	u.runs("docker plugin disable -f weft")
+	u.hosts[1].AwaitPeerState(u.t, "host1", "unreachable")
+	u.at(1).runs("weft cluster forget host1")
+	u.runs("docker plugin enable weft")
 }
 
 // cloneSecondHost makes the first host a clone that weft cannot recognize, as neither host has a board.

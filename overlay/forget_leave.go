@@ -26,6 +26,7 @@ type membership interface {
 	LivePeers() []string
 	Forget(ctx context.Context, host string) (name string, err error)
 	ForgetUnlisted(ctx context.Context, listed func(name string, addrs []netip.Addr) bool) error
+	Rejoin(ctx context.Context) error
 	Leave(ctx context.Context) (unconfirmed []string)
 }
 
@@ -54,6 +55,14 @@ func (c *Cluster) ForgetHost(ctx context.Context, host string) (name string, err
 		return "", fmt.Errorf("forget %s: this host does not gossip with other hosts yet", host)
 	}
 	return m.Forget(ctx, host)
+}
+
+// Rejoin asks the hosts that have forgotten this one to admit it, and admits those that it has forgotten itself.
+func (c *Cluster) Rejoin(ctx context.Context) error {
+	if m := c.membership(); m != nil {
+		return m.Rejoin(ctx)
+	}
+	return nil
 }
 
 // CheckLeave returns an error if this host shares a network, or if another host would not learn that it leaves.

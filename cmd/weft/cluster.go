@@ -25,11 +25,11 @@ func (p program) cluster() *cobra.Command {
 	}
 	leave := &cobra.Command{Use: "leave", Short: "Take this host out of its cluster", Long: clusterLeaveHelp, Args: argCount(0, 0)}
 	leave.RunE = func(c *cobra.Command, _ []string) error { return p.leaveCluster(c.Context(), findLocal) }
-	c := commandGroup("cluster", "Join or leave a cluster, list its containers, or forget a host", token, p.clusterJoin(), leave, forget, newID)
+	c := commandGroup("cluster", "Join or leave a cluster, list its containers, or forget a host", token, leave, forget, newID)
 	findAll := p.socketsFlags(c, c.PersistentFlags())
 	find = p.oneSocket(c, findAll)
 	findLocal = p.oneSocket(c, preferLocal(findAll))
-	c.AddCommand(p.clusterPS(findLocal))
+	c.AddCommand(p.clusterJoin(findLocal), p.clusterPS(findLocal))
 	return c
 }
 

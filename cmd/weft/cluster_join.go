@@ -17,6 +17,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/overlay"
@@ -30,7 +31,7 @@ const (
 )
 
 // clusterJoin implements `weft cluster join`.
-func (p program) clusterJoin() *cobra.Command {
+func (p program) clusterJoin(find func() (string, error)) *cobra.Command {
 	c := &cobra.Command{
 		Use: "join [TOKEN|-] [KEY=VALUE...]", Short: "Join the host that printed a token", Args: cobra.ArbitraryArgs,
 		Long: `Join a cluster with the line that one of its hosts prints for weft cluster token, with or without
@@ -39,13 +40,23 @@ history. Further arguments are settings, as for weft set.
 
 The command sets JOIN and waits until another host answers. If none does, it says why, and the
 earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay networks also need
-4793/udp, or 7957/udp if they are encrypted.`,
+4793/udp, or 7957/udp if they are encrypted.
+
+The command also undoes weft cluster forget: hosts that have forgotten this host admit it, and this
+host admits those that it has forgotten. With --again, it does only that, and needs no token.`,
 		Example: "  ssh root@host1 weft cluster token | sudo weft cluster join",
 	}
 	c.SetFlagErrorFunc(flagErrorWithoutValue)
 	pluginName := p.localPluginFlag(c)
 	runner := p.dryRunFlag(c)
+	again := c.Flags().Bool("again", false, "return to the cluster of the present settings, after weft cluster forget")
 	c.RunE = func(c *cobra.Command, args []string) error {
+		if *again {
+			if len(args) > 0 || c.Flags().Changed("plugin") || c.Flags().Changed("dry-run") {
+				return usageErrorf("cluster join --again: takes no token, no settings, and neither --plugin nor --dry-run; choose a plugin with --instance")
+			}
+			return p.joinAgain(c.Context(), find)
+		}
 		for _, flag := range []string{"socket", "state", "instance"} {
 			if c.Flags().Changed(flag) {
 				return usageErrorf("cluster join --%s: Docker has the settings; choose the plugin with --plugin NAME", flag)
@@ -115,6 +126,25 @@ earlier settings return. Both hosts need port 7947 open for TCP and UDP; overlay
 		return err
 	}
 	return c
+}
+
+// joinAgain implements `weft cluster join --again`. It changes no setting, so it also works for the service.
+func (p program) joinAgain(ctx context.Context, find func() (string, error)) error {
+	socket, err := find()
+	if err != nil {
+		return err
+	}
+	if err := admin.Post(ctx, socket, admin.PathRejoin, struct{}{}, &struct{}{}); err != nil {
+		return p.adviseFor(socket, err)
+	}
+	waiting := progress.Begin(ctx, "waiting up to %v for another host", joinTimeout)
+	joined, err := join.Await(ctx, socket, overlay.JoinConfig{}, joinTimeout)
+	waiting.End()
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(p.out, "Joined %s.\n", terminal.Printable(strings.Join(joined.Hosts, ", ")))
+	return err
 }
 
 // warnOfSeparateNetworks names the overlay networks that both sides created before they met. It ignores failed queries,

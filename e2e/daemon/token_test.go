@@ -14,7 +14,8 @@ import (
 )
 
 // TestHostsJoinByToken has a host without settings invite a second host, which invites a third. All three exchange
-// updates, also after the first restarts. `weft cluster forget` removes a host that has died.
+// updates, also after the first restarts. `weft cluster forget` removes a host that has died, which then stays
+// out until it joins again.
 func TestHostsJoinByToken(t *testing.T) {
 	t.Parallel()
 	lan := netnstest.Enter(t)
@@ -79,6 +80,25 @@ func TestHostsJoinByToken(t *testing.T) {
 	if peers := statusOf(t, hosts[0].Plugin).Cluster.Peers; len(peers) != 1 {
 		t.Errorf("after one was removed: %+v", peers)
 	}
+
 	hosts[0].Stop(t)
-	hosts[1].Stop(t)
+	begin(hosts[0])
+	begin(hosts[2], token(hosts[1]))
+	_, _, mac := hosts[2].endpoint()
+	waittest.Until(t, "the host that has forgotten nobody hears the third", func() bool { return hosts[1].knows(mac) })
+	waittest.Until(t, "doctor on the third host says that it is forgotten", func() bool {
+		_, out, _ := hosts[2].Weft(t, "doctor", "--json")
+		return strings.Contains(out, `"host-forgotten"`)
+	})
+	awaitNewEndpoints(t, "the third has returned", hosts[:2]...)
+	if hosts[0].knows(mac) {
+		t.Error("the first host has an entry of the forgotten one")
+	}
+	if code, out, errs := hosts[2].Weft(t, "cluster", "join", "--again"); code != 0 {
+		t.Fatalf("join again: exit code %d, %q %q", code, out, errs)
+	}
+	awaitNewEndpoints(t, "the third has joined again", hosts...)
+	for _, h := range hosts {
+		h.Stop(t)
+	}
 }

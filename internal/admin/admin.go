@@ -35,6 +35,8 @@ const (
 	PathHistory = "/v1/history"
 	PathTrial   = "/v1/trial"
 	PathRestore = "/v1/network/restore"
+	// PathRejoin returns a forgotten host to its cluster, and clears its own list of forgotten hosts.
+	PathRejoin = "/v1/cluster/rejoin"
 	// PathSecretPrune removes all keys of the cluster but the one in use.
 	PathSecretPrune = "/v1/secret/prune"
 	// PathIdentity returns the host's identity to DHCP servers.

@@ -102,6 +102,8 @@ type Warning struct {
 	Since  time.Time `json:"since"`
 	// Duplicate marks a warning about two hosts with the same ID.
 	Duplicate bool `json:"twin,omitempty"`
+	// Forgotten is set if the peer has forgotten this host, and keeps it out.
+	Forgotten bool `json:"forgotten,omitempty"`
 	// NoUnderlay is set if this host has no underlay, and so reaches no other host.
 	NoUnderlay bool `json:"noUnderlay,omitempty"`
 	// Member is the peer's name if it has been a member, and merely does not answer.
@@ -121,6 +123,9 @@ func MissingUnderlay(warnings []Warning) (Warning, bool) {
 	}
 	return Warning{}, false
 }
+
+// ForgottenRemedy is what to do on a host that others have forgotten.
+const ForgottenRemedy = "first remove this host's containers whose services have moved to other hosts; then: weft cluster join --again"
 
 // DuplicateRemedy is what to do if two hosts have one ID. The addresses that a host shares belong to its ID.
 const DuplicateRemedy = "on the copy, remove the networks that were created with --overlay, space= or server=, " +

@@ -129,7 +129,7 @@ func (m mention) saying(verb, words string) string {
 
 // needsInstance matches the commands that refuse to choose between several plugins.
 var needsInstance = lazyregexp.New(`^(?:sudo )?weft (?:address|drain|expose|identity|logs|policy|publish|secret|test|unpublish|` +
-	`cluster (?:forget|leave|new-id|ps|token)|network (?:antispoof|follow-router|forget|restore))\b`)
+	`cluster (?:forget|join --again|leave|new-id|ps|token)|network (?:antispoof|follow-router|forget|restore))\b`)
 
 // simpleCommand matches each of the commands that && or a pipe joins.
 var simpleCommand = lazyregexp.New(`(?:'[^']*'|[^ &|'])(?:'[^']*'|[^ &|']| +[^ &|']| +'[^']*')*`)

@@ -30,6 +30,8 @@ func TestAdviceSuitsTheInstallation(t *testing.T) {
 		{lab, "weft network forget 1a && weft logs; see `weft status`", "weft network forget 1a --instance lab && weft logs --instance lab; see `weft status`"},
 		{lab, `printf '%s\n' 'a | b' | weft policy set 1a -`, `printf '%s\n' 'a | b' | weft policy set 1a - --instance lab`},
 		{lab, "here: weft cluster join TOKEN; see", "here: weft cluster join TOKEN --plugin lab; see"},
+		{service, "then: weft cluster join --again", "then: weft cluster join --again"},
+		{Installation{Instance: "lab"}, "then: weft cluster join --again", "then: weft cluster join --again --instance lab"},
 		{service, "here: weft cluster join TOKEN", "here: add the token's line to /etc/default/weft" + restart},
 		{lab, `cd '/it'\''s my weft set dir' && docker compose up`, `cd '/it'\''s my weft set dir' && docker compose up`},
 		{lab, "weft sets none, and weft installs nothing", "weft sets none, and weft installs nothing"},

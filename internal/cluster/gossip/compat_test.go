@@ -11,4 +11,6 @@ func TestJSONFormatsStayCompatible(t *testing.T) {
 	compattest.Stored(t, "peer", pastPeer{})
 	compattest.Stored(t, "member", meta{})
 	compattest.Stored(t, "seed", retiredSeed{})
+	compattest.Stored(t, "forgotten", forgottenHost{})
+	compattest.Stored(t, "rejoins", rejoinRecord{})
 }

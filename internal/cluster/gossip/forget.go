@@ -38,12 +38,15 @@ func (g *Gossip) knownHosts() map[string]knownHost {
 }
 
 // Forget removes a host that will not return, given its name, ID or address, or a seed. This host then no longer reports
-// it as missing. Forget returns the host's name, or its ID if another host has that name too. It returns "" for a seed
-// at which no host is known.
+// it as missing, and outside a swarm keeps it out until it calls [Gossip.Rejoin]. Forget returns the host's name, or its
+// ID if another host has that name too. It returns "" for a seed at which no host is known.
 func (g *Gossip) Forget(ctx context.Context, host string) (name string, err error) {
 	gone, err := g.forgettable(host)
 	if err != nil {
 		return "", err
+	}
+	if err := g.keepOut(ctx, gone); err != nil {
+		return "", fmt.Errorf("forget %s: %w", host, err)
 	}
 	g.mu.Lock()
 	g.retireSeeds(func(s *seed) bool { return s.isCalled(host) })
@@ -67,7 +70,30 @@ func ForgetSaved(ctx context.Context, c Config, host string) (name string, err e
 	if err := g.loadPeers(ctx); err != nil {
 		return "", fmt.Errorf("read former peers: %w", err)
 	}
+	if err := g.loadForgotten(ctx); err != nil {
+		return "", err
+	}
 	return g.Forget(ctx, host)
+}
+
+// keepOut records hosts as forgotten, unless one of them has become a member meanwhile.
+func (g *Gossip) keepOut(ctx context.Context, gone map[string]knownHost) error {
+	if g.swarm {
+		return nil
+	}
+	g.saving.Lock()
+	defer g.saving.Unlock()
+	g.mu.Lock()
+	ids := slices.Collect(maps.Keys(gone))
+	if slices.ContainsFunc(ids, g.isMember) {
+		g.mu.Unlock()
+		return ErrReachable
+	}
+	for _, id := range ids {
+		g.keepOutLocked(id)
+	}
+	g.mu.Unlock()
+	return g.saveForgottenLocked(ctx)
 }
 
 // nameRemains reports whether a host that is not among the gone ones has a name; mu is held.

@@ -11,15 +11,15 @@ import (
 	"github.com/weftnet/weft/internal/cluster"
 )
 
-// A host that Forget removed is not reported as missing, although a seed names it and other hosts still report it. If
-// it returns, it is an ordinary member.
-func TestRemovedHostIsNotMissedAndCanRejoin(t *testing.T) {
+// A host that Forget removed is not reported as missing, although a seed names it and other hosts still report it. In
+// a swarm, it is an ordinary member if it returns.
+func TestRemovedSwarmNodeIsNotMissedAndCanReturn(t *testing.T) {
 	t.Parallel()
 	simulate(t, func(t *testing.T, w *wires) {
 		s := openStore(t)
 		nodes := w.cluster(t, 3, func(c *Config) {
 			if c.Table.Self == "id-0" {
-				c.Store = s
+				c.Store, c.Swarm = s, true
 			}
 		})
 		a, b, dead := nodes[0], nodes[1], nodes[2]
@@ -118,7 +118,7 @@ func TestSavedPeersAreDroppedOnMoveToAnotherCluster(t *testing.T) {
 		s := openStore(t)
 		for n := 1; n <= 2; n++ {
 			k := pastPeer{Addr: netip.AddrPortFrom(vtep(n-1), Port), Name: fmt.Sprint("host-", n), Seen: time.Now(), Key: fingerprint(testKey(1))}
-			if err := (&Gossip{store: s}).save(t.Context(), fmt.Sprint("id-", n), &k); err != nil {
+			if err := (&Gossip{store: s}).saveJSON(t.Context(), fmt.Sprint(peerPrefix, "id-", n), k); err != nil {
 				t.Fatal(err)
 			}
 		}

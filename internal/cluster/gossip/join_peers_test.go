@@ -165,7 +165,7 @@ func TestGossipLimitsNumberAndAgeOfSavedPeers(t *testing.T) {
 		s := openStore(t)
 		put := func(id string, age time.Duration) {
 			k := pastPeer{Addr: netip.AddrPortFrom(w.addr(), 7947), Name: id, Seen: time.Now().Add(-age)}
-			if err := (&Gossip{store: s}).save(t.Context(), id, &k); err != nil {
+			if err := (&Gossip{store: s}).saveJSON(t.Context(), peerPrefix+id, k); err != nil {
 				t.Fatal(err)
 			}
 		}

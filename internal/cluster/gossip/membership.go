@@ -33,10 +33,12 @@ type meta struct {
 	NAT netip.Addr `json:"nat,omitzero"`
 	// Also lists the host's addresses on further underlays.
 	Also []netip.Addr `json:"also,omitempty"`
+	// Rejoins is how often the host has rejoined after it was forgotten.
+	Rejoins uint32 `json:"rejoins,omitempty"`
 }
 
-// natSpace is the number of bytes that the metadata keeps free for the field NAT.
-const natSpace = 64
+// metaReserve is the number of bytes that the metadata keeps free for the fields NAT and Rejoins.
+const metaReserve = 72
 
 // delegate receives the calls of memberlist.
 type delegate struct{ *Gossip }
@@ -45,7 +47,7 @@ type delegate struct{ *Gossip }
 func (g delegate) NodeMeta(limit int) []byte {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	m := meta{Host: g.id, Name: g.name, Passes: true, Changes: true, Answers: g.answer != nil, Lines: true, NAT: g.nat, Also: g.also}
+	m := meta{Host: g.id, Name: g.name, Passes: true, Changes: true, Answers: g.answer != nil, Lines: true, NAT: g.nat, Also: g.also, Rejoins: g.rejoins}
 	for {
 		b, _ := json.Marshal(m) // marshaling meta cannot fail
 		if len(b) <= limit || len(m.Also) == 0 {
@@ -86,7 +88,7 @@ func (g delegate) GetBroadcasts(_, _ int) [][]byte { return nil }
 
 // LocalState is part of memberlist.Delegate.
 func (g delegate) LocalState(bool) []byte {
-	m := message{From: g.id, At: g.bind, Advertisements: g.table.Reports()}
+	m := message{From: g.id, At: g.bind, Advertisements: g.table.Reports(), Forgotten: g.exclusions()}
 	b := m.encode()
 	if len(b) > maxState {
 		own := func(k cluster.Report) bool { return k.Advertisement.Host != g.id }
@@ -102,9 +104,9 @@ func (g delegate) MergeRemoteState(b []byte, _ bool) { g.NotifyMsg(b) }
 // maxNodes limits the memberlist nodes of one host, which has a node for each address that it had recently.
 const maxNodes = 8
 
-// NotifyAlive is part of memberlist.AliveDelegate. It rejects invalid members and limits their number, because
-// memberlist keeps every member that it learns of for a while. Each full exchange lists all members, so known ones
-// take the fast path.
+// NotifyAlive is part of memberlist.AliveDelegate. It rejects invalid members and forgotten hosts. It limits the number
+// of members, because memberlist keeps every member that it learns of for a while. Each full exchange lists all members,
+// so known ones take the fast path.
 func (g delegate) NotifyAlive(n *memberlist.Node) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -117,8 +119,13 @@ func (g delegate) NotifyAlive(n *memberlist.Node) error {
 	if known >= 0 && bytes.Equal(p.nodes[known].Meta, n.Meta) {
 		return nil
 	}
-	if _, ok := parseMeta(n); !ok {
+	m, ok := parseMeta(n)
+	if !ok {
 		return errors.New("invalid member name or metadata")
+	}
+	if g.refusesLocked(m) {
+		supervise.Wake(g.wake)
+		return errors.New("the host is forgotten")
 	}
 	if known >= 0 || n.Name == memberName(g.id, g.bind.Addr()) {
 		return nil
@@ -152,6 +159,7 @@ func (g delegate) NotifyJoin(n *memberlist.Node) {
 	}
 	if len(p.nodes) == 0 {
 		p.direct, p.near = time.Now(), time.Time{}
+		p.excludesSince = time.Time{}
 		p.greeted, p.query, p.asked = false, 0, map[uint32]uint64{}
 		for _, d := range p.deliveries {
 			d.tries, d.next = 0, time.Time{}
@@ -161,6 +169,8 @@ func (g delegate) NotifyJoin(n *memberlist.Node) {
 	if g.seedSource == FromToken {
 		g.retireSeeds(func(*seed) bool { return true })
 	}
+	g.admitLocked(m.Host)
+	p.rejoins = m.Rejoins
 	p.nodes = append(p.nodes, *n)
 	p.came[n.Name] = time.Now()
 	p.name, p.answers, p.nat, p.also, p.dirty = m.Name, m.Answers, m.NAT, m.Also, true
@@ -178,6 +188,7 @@ func (g delegate) NotifyUpdate(n *memberlist.Node) {
 	defer g.mu.Unlock()
 	if p := g.peers[m.Host]; ok && p != nil && !g.ended {
 		p.name, p.answers, p.nat, p.also = m.Name, m.Answers, m.NAT, m.Also
+		p.rejoins = m.Rejoins
 		g.table.Heard(m.Host, m.Name)
 	}
 }

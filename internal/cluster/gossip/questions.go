@@ -71,7 +71,8 @@ func (b *budget) take(now time.Time) bool {
 }
 
 // Hosts returns the names of the members that serve requests, by ID. missing has the names of configured peers and of
-// previously known hosts that are not members now. It returns an error if another host has this host's ID.
+// previously known hosts that are not members now, or have forgotten this host. It returns an error if another host has
+// this host's ID.
 func (g *Gossip) Hosts() (names map[string]string, missing []string, err error) {
 	there := g.memberAddrs()
 	g.mu.Lock()
@@ -83,7 +84,7 @@ func (g *Gossip) Hosts() (names map[string]string, missing []string, err error) 
 	absent := map[string]bool{}
 	for id, p := range g.peers {
 		switch {
-		case len(p.nodes) == 0:
+		case len(p.nodes) == 0 || p.excludesThisHost():
 			absent[cmp.Or(p.name, id)] = true
 		case p.answers:
 			names[id] = p.name
@@ -101,18 +102,23 @@ func (g *Gossip) Hosts() (names map[string]string, missing []string, err error) 
 	}
 	delete(absent, g.name) // this host is not missing: PEERS may name it, and /etc/hosts resolves its name to 127.0.1.1
 	for _, p := range g.peers {
-		if len(p.nodes) > 0 {
+		if len(p.nodes) > 0 && !p.excludesThisHost() {
 			delete(absent, p.name) // a member has this name, so the host was reinstalled or has another address
 		}
 	}
 	return names, slices.Sorted(maps.Keys(absent)), err
 }
 
-// Stranger explains why a host that [Gossip.Hosts] lists as missing is not a member, with a remedy, if the reason is a
-// different password. Otherwise it returns "".
+// Stranger explains why a host that [Gossip.Hosts] lists as missing does not answer, with a remedy, if it has a
+// different password or has forgotten this host. Otherwise it returns "".
 func (g *Gossip) Stranger(missing string) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	for _, p := range g.peers {
+		if p.name == missing && p.excludesThisHost() {
+			return forgotThisHost + "; " + cluster.ForgottenRemedy
+		}
+	}
 	about := []string{missing} // warnings about configured peers are keyed by the peer as configured; see Gossip.missing
 	for id, k := range g.former {
 		if cmp.Or(k.Name, id) == missing {

@@ -13,6 +13,7 @@ func (g *Gossip) receive(m message) {
 	if m.From == g.id {
 		return
 	}
+	m.Advertisements = g.withoutForgotten(m)
 	refused := map[subject]bool{} // rejected advertisements get no ack, so that the sender retries until a wrong clock is corrected
 	changed := map[uint32]bool{}  // networks with a delta; true if the full advertisement is needed
 	for _, k := range m.Advertisements {
@@ -40,10 +41,11 @@ func (g *Gossip) receive(m message) {
 	if p == nil || len(p.nodes) == 0 {
 		// The sender has this host as a member, but is not a member here. Either its join was lost, which happens to
 		// one pair in a few hundred when all hosts start at once, or this host was suspended for a while. Join it; it
-		// retransmits the message.
+		// retransmits the message. A forgotten host learns from the join that it is out.
 		g.queueJoin(m.At)
 		return
 	}
+	g.noteExclusionLocked(p, m)
 	p.dirty = true
 	p.useStream = p.useStream || m.Loud
 	if m.Call {

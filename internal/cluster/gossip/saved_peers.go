@@ -39,6 +39,8 @@ type pastPeer struct {
 	Also []netip.Addr   `json:"also,omitempty"` // the host's addresses on further underlays
 	// Key is the fingerprint of the key with which this host encrypted when it saved the record.
 	Key string `json:"key,omitempty"`
+	// Rejoins is how often the host has rejoined after it was forgotten.
+	Rejoins uint32 `json:"rejoins,omitempty"`
 }
 
 func fingerprint(key []byte) string {
@@ -125,8 +127,9 @@ func (g *Gossip) saveMembers(ctx context.Context) {
 		}
 		alone = false
 		k, addr := g.former[id], addrOf(p.nodes[len(p.nodes)-1])
-		if k.Addr != addr || k.Name != p.name || !slices.Equal(k.Also, p.also) || k.Key != key || now.Sub(k.Seen).Abs() > peerFresh {
-			changed[id] = pastPeer{Addr: addr, Name: p.name, Seen: now, Also: p.also, Key: key}
+		differs := k.Addr != addr || k.Name != p.name || !slices.Equal(k.Also, p.also) || k.Key != key || k.Rejoins != p.rejoins
+		if differs || now.Sub(k.Seen).Abs() > peerFresh {
+			changed[id] = pastPeer{Addr: addr, Name: p.name, Seen: now, Also: p.also, Key: key, Rejoins: p.rejoins}
 			g.former[id] = changed[id]
 		}
 	}
@@ -140,11 +143,11 @@ func (g *Gossip) saveMembers(ctx context.Context) {
 	}
 	g.mu.Unlock()
 	for id, k := range changed {
-		if err := g.save(ctx, id, &k); err != nil {
+		if err := g.saveJSON(ctx, peerPrefix+id, k); err != nil {
 			g.logSaveError(ctx, err)
 		}
 	}
-	if err := g.saveSeeds(ctx); err != nil {
+	if err := errors.Join(g.saveSeeds(ctx), g.saveForgottenLocked(ctx)); err != nil {
 		g.logSaveError(ctx, err)
 	}
 	for _, id := range gone {
@@ -187,7 +190,7 @@ func MetPeerWithoutKey(ctx context.Context, s peerStore) (bool, error) {
 
 // DeletePeers deletes all records of other hosts. No transport may run on the store.
 func DeletePeers(ctx context.Context, s peerStore) error {
-	for _, prefix := range []string{seedPrefix, peerPrefix} {
+	for _, prefix := range []string{seedPrefix, peerPrefix, forgottenPrefix} {
 		records, err := s.List(ctx, prefix)
 		if err != nil {
 			return fmt.Errorf("list peers: %w", err)
@@ -201,16 +204,16 @@ func DeletePeers(ctx context.Context, s peerStore) error {
 	return nil
 }
 
-func (g *Gossip) save(ctx context.Context, id string, k *pastPeer) error {
+func (g *Gossip) saveJSON(ctx context.Context, key string, record any) error {
 	if g.store == nil {
 		return nil
 	}
-	value, err := json.Marshal(k)
+	value, err := json.Marshal(record)
 	if err != nil {
-		return fmt.Errorf("encode peer %s: %w", id, err)
+		return fmt.Errorf("encode record %s: %w", key, err)
 	}
-	if err := g.store.Set(ctx, peerPrefix+id, value); err != nil {
-		return fmt.Errorf("save peer: %w", err)
+	if err := g.store.Set(ctx, key, value); err != nil {
+		return fmt.Errorf("save record %s: %w", key, err)
 	}
 	return nil
 }

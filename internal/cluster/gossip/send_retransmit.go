@@ -51,6 +51,12 @@ type peer struct {
 
 	departed time.Time // when a member said that the peer is gone for good
 
+	rejoins uint32 // how often the peer has rejoined after it was forgotten
+	// excludesSince is when the peer first said that it has forgotten this host, or zero. It admits this host with a
+	// count above excludedCount.
+	excludesSince time.Time
+	excludedCount uint32
+
 	direct time.Time // when the peer last replied to a direct probe
 	near   time.Time // when the peer last replied to a probe at its own address, without a NAT connection
 
@@ -187,6 +193,9 @@ func (g *Gossip) clean() {
 		own[o.Advertisement.VNI] = true
 	}
 	g.mu.Lock()
+	for id := range g.forgotten {
+		g.drop(id) // a process that was killed right after Forget has left its saved advertisements
+	}
 	for id, p := range g.peers {
 		if len(p.nodes) == 0 && !g.table.Knows(id) {
 			delete(g.peers, id)

@@ -162,7 +162,7 @@ func (g *Gossip) Warnings() []cluster.Warning {
 	for _, t := range g.warnings {
 		list = append(list, t.Warning)
 	}
-	list = append(list, g.duplicatesLocked()...)
+	list = slices.Concat(list, g.duplicatesLocked(), g.exclusionWarningsLocked())
 	slices.SortFunc(list, func(a, b cluster.Warning) int { return cmp.Compare(a.Peer, b.Peer) })
 	return list
 }

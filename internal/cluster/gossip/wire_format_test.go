@@ -177,6 +177,7 @@ func FuzzMessage(f *testing.F) {
 	f.Add(someMessage().encode())
 	f.Add(message{From: "b", Query: 1}.encode())
 	f.Add(someChange().encode())
+	f.Add(message{From: "b", Forgotten: []exclusion{{Host: "c", Rejoins: 1}}}.encode())
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {
 		before := bytes.Clone(b)

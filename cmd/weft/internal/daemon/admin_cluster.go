@@ -46,10 +46,18 @@ func (d *daemon) forgetHost(p *components, ctx context.Context, host string) (an
 		return fmt.Sprintf("this host has forgotten %s. Next: weft cluster leave", host), nil
 	}
 	done := fmt.Sprintf("this host has forgotten %s; repeat that on the other hosts", host)
+	if name == "" && d.settings.scope != scopeGlobal {
+		done += ". This host knows no ID for it, and cannot keep it out if it returns"
+	}
 	if name != "" && d.settings.scope != scopeGlobal {
 		done += fmt.Sprintf(". Then free its addresses, on one host that shared its networks: weft address takeover %s --force", name)
 	}
 	return done, nil
+}
+
+// rejoin handles the requests of `weft cluster join`.
+func (p *components) rejoin(ctx context.Context, _ struct{}) (any, error) {
+	return struct{}{}, p.cluster.Rejoin(ctx)
 }
 
 // reachableAdvice says how to remove a host that is still reachable.

@@ -112,7 +112,7 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 	c.NewTransport = func(t *cluster.Table, underlay netip.Addr, j overlay.JoinConfig) (overlay.Transport, error) {
 		g := gossip.Config{
 			Table: t, Name: name, Bind: underlay, Port: port, Several: strings.Contains(s.underlay, ","),
-			Peers: j.Peers, SeedSource: s.seedSource(), Keys: j.Keys, Store: p.weft, Log: log,
+			Peers: j.Peers, SeedSource: s.seedSource(), Swarm: c.Swarm, Keys: j.Keys, Store: p.weft, Log: log,
 		}
 		if s.scope == scopeGlobal {
 			g.Answer = func(_ context.Context, _ string, request []byte) []byte {
@@ -126,7 +126,7 @@ func newCluster(ctx context.Context, s Settings, p *components, id, name string,
 		return gossip.New(g)
 	}
 	c.ForgetSaved = func(ctx context.Context, t *cluster.Table, host string) (string, error) {
-		return gossip.ForgetSaved(ctx, gossip.Config{Table: t, Name: name, Store: p.weft, Log: log}, host)
+		return gossip.ForgetSaved(ctx, gossip.Config{Table: t, Name: name, Swarm: c.Swarm, Store: p.weft, Log: log}, host)
 	}
 	return overlay.New(ctx, c)
 }

@@ -30,25 +30,35 @@ type Result struct {
 	OnlyTCP bool     // OnlyTCP is set if none of them has replied over UDP, as when a firewall drops it.
 }
 
-// Await waits until the plugin behind the admin socket hears other hosts, over UDP too. If it hears none in time,
-// the error says why the token's host does not answer.
+// Await waits until the plugin behind the admin socket hears other hosts, over UDP too, and until those that have
+// forgotten this host admit it. If it hears none in time, the error says why the token's host does not answer. The token
+// is empty if the plugin joins with its present settings.
 func Await(ctx context.Context, socket string, token overlay.JoinConfig, timeout time.Duration) (Result, error) {
 	deadline := time.Now().Add(timeout)
 	for {
 		var status struct{ Cluster overlay.Status }
 		err := admin.Get(ctx, socket, admin.PathStatus, &status)
+		// This request follows the query, because it has an effect only once another host has answered.
+		rejoinErr := admin.Post(ctx, socket, admin.PathRejoin, struct{}{}, &struct{}{})
+		excluding := slices.IndexFunc(status.Cluster.Warnings, func(t cluster.Warning) bool { return t.Forgotten })
 		expired := !time.Now().Before(deadline)
-		if result := resultOf(status.Cluster); len(result.Hosts) > 0 && (!result.OnlyTCP || expired) {
+		if result := resultOf(status.Cluster); excluding < 0 && len(result.Hosts) > 0 && (!result.OnlyTCP || expired) {
 			return result, nil
 		}
 		if !supervise.Sleep(ctx, pollInterval) {
 			return Result{}, errors.New("interrupted")
 		}
-		if !expired && !refusedByAll(token, status.Cluster.Warnings) {
+		switch {
+		case !expired && !refusedByAll(token, status.Cluster.Warnings):
 			continue
-		}
-		if err != nil {
+		case err != nil:
 			return Result{}, err
+		case excluding >= 0 && rejoinErr != nil:
+			return Result{}, fmt.Errorf("not joined: %w", rejoinErr)
+		case excluding >= 0:
+			return Result{}, fmt.Errorf("not joined: %s has not admitted this host yet; repeat the command", status.Cluster.Warnings[excluding].Peer)
+		case len(token.Peers) == 0:
+			return Result{}, errors.New("not joined: no other host answers; see weft doctor")
 		}
 		peer := token.Peers[0]
 		return Result{}, fmt.Errorf("not joined: %s", cause(peer, status.Cluster.Warnings, dial(ctx, peer)))
@@ -84,7 +94,7 @@ func refusedByAll(token overlay.JoinConfig, warnings []cluster.Warning) bool {
 			return false
 		}
 	}
-	return true
+	return len(token.Peers) > 0
 }
 
 func refusedBy(peer string, warnings []cluster.Warning) bool {

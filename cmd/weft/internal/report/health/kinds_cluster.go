@@ -9,6 +9,7 @@ const (
 	AddressOrphan      Code = "address-orphan"
 	HostUnreachable    Code = "host-unreachable"
 	HostRefused        Code = "host-refused"
+	HostForgotten      Code = "host-forgotten"
 	HostIDDuplicate    Code = "host-id-duplicate"
 	EtcdUnavailable    Code = "etcd-unavailable"
 	EtcdFull           Code = "etcd-full"
@@ -80,6 +81,11 @@ func clusterKinds() map[Code]Kind {
 			Severity: Warning, Title: "a host has not fully joined the cluster", Cuts: true, From: []Code{PortClosed},
 			Follows: "containers of that host and of this one may not reach each other",
 			Do:      "look at `weft logs` on both hosts",
+		},
+		HostForgotten: {
+			Severity: Error, Title: "other hosts have forgotten this host", Cuts: true,
+			Follows: "they ignore its containers on overlay networks; on a LAN, a service that has moved may run twice",
+			Do:      cluster.ForgottenRemedy,
 		},
 		HostIDDuplicate: {
 			Severity: Error, Title: "two hosts have one ID", Cuts: true,

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/overlay"
 )
@@ -37,6 +38,9 @@ func clusterFindings(c overlay.Status) (list []health.Finding) {
 		if t.Member != "" {
 			continue // the host is among the unreachable ones
 		}
+		if t.Forgotten {
+			continue // see Host.forgotten
+		}
 		code := health.HostRefused
 		if t.Duplicate {
 			code = health.HostIDDuplicate
@@ -44,6 +48,31 @@ func clusterFindings(c overlay.Status) (list []health.Finding) {
 		list = append(list, withRemedy(code.Of(t.Peer, "%s", t.Reason), t.Remedy).About(t.ID))
 	}
 	return list
+}
+
+// forgotten returns the finding that other hosts keep this one out. It names the containers that a join would announce.
+func (d Host) forgotten() []health.Finding {
+	var hosts, containers []string
+	for _, t := range d.Cluster.Warnings {
+		if t.Forgotten {
+			hosts = append(hosts, t.Peer)
+		}
+	}
+	if len(hosts) == 0 {
+		return nil
+	}
+	for _, e := range d.Endpoints {
+		onOverlay := slices.ContainsFunc(d.Networks, func(n status.Network) bool { return n.ID == e.Network && n.VNI != 0 })
+		if onOverlay && e.Container != "" {
+			containers = append(containers, e.Container)
+		}
+	}
+	f := health.HostForgotten.Of("", "by %s", strings.Join(hosts, ", "))
+	if len(containers) > 0 {
+		slices.Sort(containers)
+		f.Detail += "; its containers on overlay networks: " + strings.Join(slices.Compact(containers), ", ")
+	}
+	return []health.Finding{f}
 }
 
 // disputes returns a finding for each conflict with another host.

@@ -98,6 +98,7 @@ func (d Host) Findings() []health.Finding {
 	list = append(list, d.outdatedGateways()...)
 	list = append(list, d.unreleased()...)
 	list = append(list, clusterFindings(d.Cluster)...)
+	list = append(list, d.forgotten()...)
 	list = append(list, d.disputes()...)
 	for i, f := range list {
 		list[i] = f.For(d.Installation)

@@ -54,6 +54,7 @@ func TestEveryStatusProblemBecomesAFinding(t *testing.T) {
 		health.HostIndirect:    func(h *Host) { h.Cluster.Peers = []cluster.Peer{{Name: "b", Indirect: at}} },
 		health.HostAlone:       func(h *Host) { h.Cluster.Alone = at },
 		health.HostRefused:     func(h *Host) { h.Cluster.Warnings = []cluster.Warning{{Peer: "b", Reason: "another password"}} },
+		health.HostForgotten:   func(h *Host) { h.Cluster.Warnings = []cluster.Warning{{Peer: "b", Forgotten: true}} },
 		health.HostIDDuplicate: func(h *Host) { h.Cluster.Warnings = []cluster.Warning{{Peer: "b", Duplicate: true}} },
 		health.EtcdFull:        func(h *Host) { h.Cluster.Deaf = cluster.Deafness{Since: at, Error: "NOSPACE", FullAt: 7} },
 		health.EtcdUnavailable: func(h *Host) { h.Cluster.Deaf = cluster.Deafness{Since: at, Error: "etcd is away"} },
