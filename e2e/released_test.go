@@ -62,6 +62,7 @@ func TestReleased(t *testing.T) {
 		{"swarm", released.WriteSwarm},
 		{"swarm on a LAN", released.WriteSwarmLAN},
 		{"left", released.WriteLeft},
+		{"forgotten", released.WriteForgotten},
 	} {
 		t.Run(x.name, func(t *testing.T) { x.write(t, dir) })
 	}

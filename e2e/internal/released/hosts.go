@@ -418,3 +418,31 @@ func WriteLeft(t *testing.T, dir string) {
 	h.WaitPlugin(t)
 	writeSets(t, dir, h)
 }
+
+// WriteForgotten records the state of two hosts. The first has forgotten the second twice, which has rejoined once.
+func WriteForgotten(t *testing.T, dir string) {
+	t.Helper()
+	l := newSite(t)
+	a := newReleasedHost(t, l, "forgotten-a", 3, "PEERS=10.99.0.4", "SECRET=test-secret", "UNDERLAY=eth0")
+	if !strings.Contains(runWeft(t, a.Engine, "", "cluster", "join", "--help"), "--again") {
+		leaveOut(t, "weft cluster join --again")
+		return
+	}
+	b := newReleasedHost(t, l, "forgotten-b", 4, "PEERS=10.99.0.3", "SECRET=test-secret", "UNDERLAY=eth0")
+	hosts := []releasedHost{a, b}
+	forgetSecond := func() {
+		meet(t, hosts)
+		b.Must(t, "plugin", "disable", "-f", harness.Driver)
+		a.AwaitPeerState(t, b.Name, "unreachable")
+		runWeft(t, a.Engine, "", "cluster", "forget", b.Name)
+		b.Must(t, "plugin", "enable", harness.Driver)
+		b.WaitPlugin(t)
+	}
+	forgetSecond()
+	runWeft(t, b.Engine, "", "cluster", "join", "--again")
+	forgetSecond()
+	for _, h := range hosts {
+		create(t, h.Engine, network{name: "local", run: []container{{name: "web"}}})
+	}
+	writeSets(t, dir, hosts...)
+}
