@@ -245,6 +245,7 @@ func (h *storedHost) start(t *testing.T) {
 func TestUpgradeLoadsStateOfEarlierReleases(t *testing.T) {
 	t.Parallel()
 	all := [][]string{
+		{"2981d00/forgotten-a", "2981d00/forgotten-b"},
 		{"1035d88/no-default-route"},
 		{"2048f66/stored-policies"}, {"2048f66/peers-a", "2048f66/peers-b", "2048f66/peers-joined"},
 		{"2a49770/engine-29.6"},
