@@ -6,7 +6,7 @@ func useLAN(b *browser) {
 	s.network("bridge", "172.20.0.0/24", 0, "db")
 	s.network("macvlan", "192.168.1.0/24", 0, "camera")
 	s.rates = map[string]counters{s.Endpoints[0].ID: {}}
-	b.resize(1600, 900)
+	b.Resize(1600, 900)
 	b.open(s.config(), "")
 	b.showPicture()
 	b.has("#summary", "LAN traffic not measured")

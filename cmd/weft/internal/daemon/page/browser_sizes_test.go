@@ -61,23 +61,23 @@ func useSizes(b *browser) {
 		{6, 1366, 768, false}, {25, 1366, 768, true}, {100, 1366, 768, true}, {100, 390, 844, true},
 	} {
 		name := fmt.Sprintf("%d-containers-%d", c.containers, c.width)
-		b.resize(c.width, c.height)
+		b.Resize(c.width, c.height)
 		b.open(homeServer(c.containers).config(), "")
-		b.shot(name)
+		b.Shot(name)
 		b.has("#panel", "The plugin reports no problems", "does not check", "weft doctor")
 		if table := b.text("#view") == "Picture"; table != c.table {
-			b.t.Errorf("%s: opens as a table: %t", name, table)
+			b.T.Errorf("%s: opens as a table: %t", name, table)
 		} else if table {
 			checkContainerTable(b, c.containers)
 		}
 	}
-	b.click("#endpoints td.Address")
+	b.Click("#endpoints td.Address")
 	b.has("#panel", "adguard", "192.168.178.2, 10 days left")
-	b.shot("details-390")
-	got := b.eval(`import('/text.js').then(({leaseTime}) => [-1, 90, 43200, 2 ** 32 - 1].map(s => ({expires: 1000 * s}))
+	b.Shot("details-390")
+	got := b.Eval(`import('/text.js').then(({leaseTime}) => [-1, 90, 43200, 2 ** 32 - 1].map(s => ({expires: 1000 * s}))
 		.concat({expires: 1000, refused: true}).map(l => leaseTime(l, 0)).join())`)
 	if want := "expired,2 min left,12 h left,infinite,refused"; got != want {
-		b.t.Errorf("leases are %q, want %q", got, want)
+		b.T.Errorf("leases are %q, want %q", got, want)
 	}
 }
 
@@ -89,21 +89,21 @@ func useSearch(b *browser) {
 	s.Endpoints[3].MAC[4] = 0xdb
 	b.open(s.config(), "")
 	for _, word := range []string{"db", "12db", "2001:db8", s.Endpoints[3].MAC.String()} {
-		b.eval(fmt.Sprintf("Object.assign(document.querySelector('#search'), {value: %q}).dispatchEvent(new Event('input'))", word))
+		b.Eval(fmt.Sprintf("Object.assign(document.querySelector('#search'), {value: %q}).dispatchEvent(new Event('input'))", word))
 		if got := b.text("#matches"); got != "1" {
-			b.t.Errorf("%s has %s matches, want 1", word, got)
+			b.T.Errorf("%s has %s matches, want 1", word, got)
 		}
 	}
 }
 
 func checkContainerTable(b *browser, containers int) {
-	b.t.Helper()
+	b.T.Helper()
 	b.has("#endpoints tbody tr", "adguard", "192.168.178.2", "fe7a:d204", "10 days left", "macvlan 192.168.178.0/24")
 	b.has("#endpoints", "443→443/udp")
-	if rows := b.eval("document.querySelectorAll('#endpoints tbody tr:not(.continued)').length"); rows != fmt.Sprint(containers) {
-		b.t.Errorf("%d containers have %s rows", containers, rows)
+	if rows := b.Eval("document.querySelectorAll('#endpoints tbody tr:not(.continued)').length"); rows != fmt.Sprint(containers) {
+		b.T.Errorf("%d containers have %s rows", containers, rows)
 	}
-	if b.eval("[...document.querySelectorAll('html, #list, td')].some(e => e.scrollWidth > e.clientWidth + 1)") != "false" {
-		b.t.Errorf("the table of %d containers is cut off", containers)
+	if b.Eval("[...document.querySelectorAll('html, #list, td')].some(e => e.scrollWidth > e.clientWidth + 1)") != "false" {
+		b.T.Errorf("the table of %d containers is cut off", containers)
 	}
 }
