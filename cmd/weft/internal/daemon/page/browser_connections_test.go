@@ -155,7 +155,7 @@ func useConnectionsToken(b *browser) {
 	b.Keys("Enter")
 	b.Wait("document.querySelector('#flows td')?.checkVisibility()")
 	b.has("#recordings", "overlay 10.44.0.0/16") // Without Docker's socket, the name is that of the topology.
-	b.ConsoleErrors = slices.DeleteFunc(b.ConsoleErrors, func(c string) bool { return strings.Contains(c, "401") })
+	b.ignoreConsole("401")
 }
 
 // useConnectionsMarkup checks that untrusted names are shown as text.

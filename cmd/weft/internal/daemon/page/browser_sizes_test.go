@@ -81,21 +81,6 @@ func useSizes(b *browser) {
 	}
 }
 
-// useSearch looks for "db" on a host that also has it in an ID, an interface, a MAC address and an IPv6 address.
-func useSearch(b *browser) {
-	s := homeServer(6)
-	s.Endpoints[1].ID = "12db5678" + s.Endpoints[1].ID[8:]
-	s.Endpoints[2].Link = "wfv0000db000"
-	s.Endpoints[3].MAC[4] = 0xdb
-	b.open(s.config(), "")
-	for _, word := range []string{"db", "12db", "2001:db8", s.Endpoints[3].MAC.String()} {
-		b.Eval(fmt.Sprintf("Object.assign(document.querySelector('#search'), {value: %q}).dispatchEvent(new Event('input'))", word))
-		if got := b.text("#matches"); got != "1" {
-			b.T.Errorf("%s has %s matches, want 1", word, got)
-		}
-	}
-}
-
 func checkContainerTable(b *browser, containers int) {
 	b.T.Helper()
 	b.has("#endpoints tbody tr", "adguard", "192.168.178.2", "fe7a:d204", "10 days left", "macvlan 192.168.178.0/24")
@@ -105,5 +90,31 @@ func checkContainerTable(b *browser, containers int) {
 	}
 	if b.Eval("[...document.querySelectorAll('html, #list, td')].some(e => e.scrollWidth > e.clientWidth + 1)") != "false" {
 		b.T.Errorf("the table of %d containers is cut off", containers)
+	}
+}
+
+// fitsWindow fails the test if a part of the header, the prompt or the footer is outside of the window.
+func (b *browser) fitsWindow() {
+	b.T.Helper()
+	got := b.Eval(`[...document.querySelectorAll(':is(header, #login, footer) *')]
+		.filter(e => e.getBoundingClientRect().right > innerWidth).map(e => e.id || e.tagName).join()`)
+	if got != "" {
+		b.T.Errorf("these are outside of the window: %s", got)
+	}
+}
+
+// usePhone looks at each view in a window of 360 pixels, also on a host with a long name.
+func usePhone(b *browser) {
+	b.Resize(360, 740)
+	for _, name := range []string{"alpha", strings.Repeat("dockerhost", 6)} {
+		c := recordingShop().configWithSocket()
+		c.Name = name
+		b.open(c, "#token="+testToken)
+		b.showPicture()
+		for _, button := range []string{"view", "show-connections", "theme"} {
+			b.Shot(fmt.Sprintf("360-%.5s-before-%s", name, button))
+			b.fitsWindow()
+			b.Click("#" + button)
+		}
 	}
 }

@@ -84,6 +84,9 @@ func TestPageWorksInChromium(t *testing.T) {
 		"use": use, "markup": useMarkup, "token": useToken, "big": useBig, "sizes": useSizes, "search": useSearch, "lan": useLAN,
 		"connections": useConnections, "connections scan": useScan, "connections sweep": useSweep,
 		"connections token": useConnectionsToken, "connections markup": useConnectionsMarkup,
+		"token in address": useTokenInAddress, "token prompt": useTokenPrompt, "lines": useLines, "overlay": useOverlay,
+		"copy": useCopy, "past": usePast, "lost plugin": useLostPlugin, "best match": useBestMatch, "history": useHistory,
+		"phone": usePhone, "clock": useClockSetBack,
 	} {
 		t.Run(name, func(t *testing.T) {
 			b.T, b.ConsoleErrors = t, nil
@@ -177,32 +180,7 @@ func useMarkup(b *browser) {
 	if got := b.Eval("(() => { try { document.body.innerHTML = '<b>x</b>'; return 'made' } catch (e) { return e.name } })()"); got != "TypeError" {
 		b.T.Errorf("markup from text: %s", got)
 	}
-	b.ConsoleErrors = slices.DeleteFunc(b.ConsoleErrors, func(c string) bool { return strings.Contains(c, "TrustedHTML") })
-}
-
-func useToken(b *browser) {
-	c := shop().config()
-	c.OpenTopology = false
-	b.open(c, "")
-	b.Wait("document.querySelector('#login')?.hidden === false")
-	b.Shot("token")
-	b.Click("#token")
-	b.Keys(strings.Split("wrong", "")...)
-	b.Keys("Enter")
-	b.Wait("document.querySelector('#trouble').textContent.includes('wrong')")
-	b.Eval("document.querySelector('#token').value = ''")
-	b.Keys(strings.Split(c.Token, "")...)
-	b.Keys("Enter")
-	b.Wait("document.querySelector('#summary').textContent.includes('17 endpoints')")
-	if got := b.Eval("document.querySelector('#trouble').textContent"); strings.Contains(got, "weft does not answer") {
-		b.T.Errorf("after the login: %s", got)
-	}
-	b.ConsoleErrors = slices.DeleteFunc(b.ConsoleErrors, func(c string) bool { return strings.Contains(c, "401") })
-
-	b.open(c, "#token="+c.Token)
-	if got := b.Eval("location.hash + document.cookie"); got != "" {
-		b.T.Errorf("the token stays in %q", got)
-	}
+	b.ignoreConsole("TrustedHTML")
 }
 
 // cost returns the processor time that the page itself took for an action, in milliseconds.
@@ -261,4 +239,17 @@ const drawing = layout({hosts: [{id: 'h'}], networks: [{id: 'n', host: 'h'}], en
 	all := b.cost(drag) / frames
 	table := b.cost(func() { b.Click("#view") })
 	b.T.Logf("processor time: %.1f ms a frame while moving, %.1f ms with all endpoints; %.0f ms to draw all, %.0f ms for the table", few, all, open, table)
+}
+
+// ignoreConsole drops the console's messages that contain a text.
+func (b *browser) ignoreConsole(text string) {
+	b.ConsoleErrors = slices.DeleteFunc(b.ConsoleErrors, func(c string) bool { return strings.Contains(c, text) })
+}
+
+// reload reloads the page, and waits for the new document.
+func (b *browser) reload() {
+	b.T.Helper()
+	b.Eval("window.old = true")
+	b.Call("Page.reload", nil, nil)
+	b.Wait("!window.old && document.readyState === 'complete'")
 }

@@ -265,7 +265,8 @@ func (p *pictureBuilder) endpoint(e status.Endpoint) {
 		v.fact("not taken from the DHCP or address server", l)
 	}
 	v.fact("created", formatTime(e.Created))
-	v.fact("ID", terminal.Short(e.ID))
+	v.fact("endpoint ID", terminal.Short(e.ID))
+	v.fact("container ID", p.containers[e.ID].ID)
 	p.Endpoints = append(p.Endpoints, v)
 	p.mention(&v.Item, e.ID, v.MAC)
 }

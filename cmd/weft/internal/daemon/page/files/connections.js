@@ -1,6 +1,6 @@
 // Who has connected to whom on one network: a diagram, a table, and what the recording lacks.
 import {diagram, drawLines, foldSweeps, partyDetails} from '/diagram.js';
-import {dateAndTime, hint, matches, node, order, time} from '/text.js';
+import {dateAndTime, hint, matches, node, order, render, time} from '/text.js';
 
 const $ = id => document.getElementById(id);
 const mostFlows = 200; // in the diagram and the table
@@ -9,11 +9,15 @@ export class Connections {
   recordings = null; // the last answer of /connections
   network = ''; // the ID of the network that is shown
   selected = ''; // the ID of the party whose flows alone are shown
-  #rendered = new Map(); // what each element shows, as JSON
+
+  // redraw is called when somebody has chosen a network or a party.
+  constructor(redraw) {
+    this.redraw = redraw;
+  }
 
   // draw shows the flows that match the words of a search, and returns their number.
   draw(picture, words) {
-    this.redraw = () => this.draw(picture, words);
+    for (const part of $('connections').children) part.hidden = !this.recordings;
     if (!this.recordings) return 0;
     const networks = new Map(picture.networks.map(n => [n.id, n])); // without Docker's socket, their names say more than an ID
     const all = this.recordings.map(r => ({...r, name: networks.get(r.id)?.name ?? r.name, mode: networks.get(r.id)?.mode}))
@@ -24,9 +28,9 @@ export class Connections {
 
     const wanted = recording?.flows.filter(f => this.#isWanted(recording, f, words)) ?? [];
     const tabs = all.map(r => ({id: r.id, name: r.name, idle: !r.since, refused: r.flows.filter(f => !f.allowed).length}));
-    this.#render($('recordings'), [tabs, this.network], () => tabs.map(t => this.#tab(t)));
-    this.#render($('period'), period(recording), () => [period(recording)]);
-    this.#render($('notes'), {...recording, flows: null, parties: null}, () => notes(recording));
+    render($('recordings'), tabs.map(t => this.#tab(t)));
+    render($('period'), [node('span', {text: period(recording)})]);
+    render($('notes'), notes(recording));
     $('omitted').textContent = omitted(recording, wanted.length);
     this.#drawDiagram(recording?.parties, wanted);
     this.#drawTable(recording?.parties, wanted);
@@ -37,7 +41,7 @@ export class Connections {
     if (this.selected && flow.from !== this.selected && flow.to !== this.selected) return false;
     if (!words.length) return true;
     const ends = [parties[flow.from], parties[flow.to]];
-    const details = [...ends.map(partyDetails), ...flow.clients, ...flow.servers, ...flow.merged ?? [flow.service], verdict(flow)];
+    const details = [...ends.map(partyDetails), ...flow.clients, ...flow.servers, ...flow.merged ?? [flow.service], outcome(flow)];
     return matches(words, ends.map(p => p.name), details);
   }
 
@@ -48,13 +52,13 @@ export class Connections {
       this.selected = id === this.selected ? '' : id;
       this.redraw();
     };
-    this.#render($('diagram'), [parties, this.selected, flows.map(withoutCounts)], () => diagram(parties, flows, this.selected, choose));
+    render($('diagram'), diagram(parties, flows, this.selected, choose));
     drawLines($('diagram'), flows);
   }
 
   #drawTable(parties, wanted) {
     const flows = limited(parties, wanted);
-    this.#render($('flows'), [parties, flows.map(withoutCounts)], () => table(parties, flows));
+    render($('flows'), table(parties, flows));
     flows.forEach((flow, i) => {
       const row = $('flows').tBodies[0].rows[i];
       row.querySelector('.Attempts').textContent = flow.count ? flow.count.toLocaleString() : 'already open';
@@ -71,22 +75,11 @@ export class Connections {
     return node('button', {type: 'button', 'data-key': id, 'aria-pressed': String(id === this.network), class: idle && 'idle', onclick},
       name, refused > 0 && node('span', {class: 'refused', text: ` ✕ ${refused} refused`}));
   }
-
-  // render replaces an element's children only if their content has changed, so that people can select text. The focus
-  // stays on the button with the same key.
-  #render(element, content, children) {
-    const json = JSON.stringify(content);
-    if (this.#rendered.get(element) === json) return;
-    this.#rendered.set(element, json);
-    const focused = element.contains(document.activeElement) && document.activeElement.dataset.key;
-    element.replaceChildren(...children().filter(Boolean));
-    [...element.querySelectorAll('button')].find(b => b.dataset.key === focused)?.focus();
-  }
 }
 
 const verdict = flow => flow.allowed ? 'allowed' : 'refused';
 
-const withoutCounts = flow => ({...flow, count: null, last: null});
+const outcome = flow => (flow.probe ? 'probe ' : '') + verdict(flow);
 
 // limited returns the flows to show, in their order. Of too many, it omits those of the busiest clients, so that a
 // scanner hides nobody else.
@@ -156,7 +149,7 @@ function table(parties, flows) {
   if (!flows.length) return [];
   const cell = (title, text, detail) => node('td', {class: title}, text, detail && node('small', {text: detail}));
   const row = f => node('tr', {class: verdict(f)},
-    cell('Verdict', f.allowed ? 'allowed' : '✕ refused', some(f.by, 2)),
+    cell('Verdict', (f.allowed ? '' : '✕ ') + outcome(f), some(f.by, 2)),
     cell('From', parties[f.from].name, some(f.clients, 2)),
     cell('To', parties[f.to].name, some(f.servers, 2)),
     cell('Service', f.service, f.merged && some(f.merged, 3)),

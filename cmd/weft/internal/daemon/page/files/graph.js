@@ -222,7 +222,7 @@ function style() {
       ...font, 'font-size': 9, color: c('quiet'), label: 'data(label)', 'min-zoomed-font-size': 6, 'curve-style': 'straight', width: 'data(width)', 'line-color': c('idle'),
       'text-background-color': c('ground'), 'text-background-opacity': .9, 'text-background-padding': 1, 'overlay-opacity': 0,
     }},
-    {selector: 'edge.drop, edge.branch', style: {'source-endpoint': 'data(from)'}},
+    {selector: 'edge.drop, edge.branch', style: {'source-endpoint': 'data(from)', 'target-endpoint': 'data(to)'}},
     {selector: 'edge.branch', style: {'text-margin-y': -7, 'text-background-opacity': 0}},
     {selector: 'edge.drop', style: {'source-arrow-shape': 'circle', 'source-arrow-color': c('wire'), 'arrow-scale': .7}},
     {selector: 'edge.line', style: {width: 4, 'line-color': c('wire'), 'target-endpoint': 'data(to)'}},

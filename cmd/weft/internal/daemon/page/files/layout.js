@@ -4,6 +4,7 @@
 export const size = {width: 132, height: 46, header: 216};
 const row = 54, head = 70, trunk = 14, gap = 70; // of the tree below a network
 const column = trunk + gap + size.width + 12;
+const lane = 96; // edges from below meet a shared line at multiples of this, and those from above halfway between
 const few = 12; // endpoints of a network that are always drawn one by one
 const tall = 20; // endpoints in one column
 const rank = ['ok', 'stopped', 'unreachable', 'drifted', 'conflict'];
@@ -32,8 +33,10 @@ const span = (list, around) => [list.reduce((a, b) => Math.min(a, b)) - around /
 // all endpoints are drawn, or is true; the endpoints wanted are drawn in any case. form is what shape returns.
 export function layout(picture, open, wanted, {room, across}) {
   const of = Map.groupBy(picture.endpoints, e => e.network);
-  const networks = Map.groupBy(picture.networks, n => n.host);
-  const names = [...new Set(picture.networks.map(n => n.wire).filter(Boolean))];
+  // From the left, a host has LANs, overlays and the rest. Their lines are in that order from below, so that few cross.
+  const ordered = picture.networks.toSorted((a, b) => !a.wire - !b.wire || (a.mode === 'overlay') - (b.mode === 'overlay'));
+  const networks = Map.groupBy(ordered, n => n.host);
+  const names = [...new Set(ordered.map(n => n.wire).filter(Boolean))].reverse();
   const wires = names.map((name, i) => ({id: 'wire ' + name, kind: 'wire', name, state: 'ok', x: -130, y: 30 * i}));
   const drawing = {nodes: [], edges: []};
   let end = 0; // of the rows so far
@@ -58,13 +61,14 @@ export function layout(picture, open, wanted, {room, across}) {
 // line draws what networks share: a line, and from it an edge to each of them. Edges begin beside the
 // node that they belong to, so that no further nodes are needed. To lower rows, the line leads at x.
 function line(drawing, wire, nodes, y, x) {
-  const taps = nodes.filter(n => n.kind === 'network' && n.item.wire === wire.name).toSorted((a, b) => a.x - b.x);
+  const taps = nodes.filter(n => n.kind === 'network' && n.item.wire === wire.name).toSorted((a, b) => a.tap - b.tap);
   const last = taps.at(-1);
   if (!last) return;
   const turns = y === wire.y ? {} : bend(wire, last, [[x, wire.y], [x, y]]);
-  drawing.edges.push({kind: 'line', source: wire.id, target: last.id, of: wire.id, state: 'ok', to: beside(last, last.x, y), ...turns});
+  drawing.edges.push({kind: 'line', source: wire.id, target: last.id, of: wire.id, state: 'ok', to: beside(last, last.tap, y), ...turns});
   for (const n of taps) {
-    drawing.edges.push({kind: 'drop', source: wire.id, target: n.id, of: n.id, state: n.state, from: beside(wire, n.x, y)});
+    const to = beside(n, n.tap, n.y + Math.sign(y - n.y) * size.height / 2);
+    drawing.edges.push({kind: 'drop', source: wire.id, target: n.id, of: n.id, state: n.state, from: beside(wire, n.tap, y), to});
   }
 }
 
@@ -73,14 +77,16 @@ const beside = (node, x, y) => `${x - node.x}px ${y - node.y}px`;
 
 // place draws a host with its networks side by side, and returns its width.
 function place(drawing, host, networks, of, at) {
-  const {down, left} = at;
+  const {down, left} = at, shift = down > 0 ? 0 : lane / 2;
   drawing.nodes.push({id: host.id, kind: 'host', name: host.name, state: host.state, item: host, down, x: left + size.header / 2, y: at.start});
   let x = left, y = at.start, deep = 0, wide = size.header, count = 0;
-  for (const n of networks.toSorted((a, b) => !a.wire - !b.wire)) {
-    if (count === at.across) [x, y, deep, count] = [left, y + down * (deep + 30), 0, 0]; // the next row
+  for (const n of networks) {
+    // Shared networks stay in the first row. From the next one, their edges would lead through other networks.
+    if (count >= at.across && !n.wire) [x, y, deep, count] = [left, y + down * (deep + 30), 0, 0];
     const parts = visible(n, of.get(n.id) ?? [], at);
     const columns = Math.max(1, Math.ceil(parts.length / tall)), lines = Math.ceil(parts.length / columns);
     const top = {id: n.id, kind: 'network', parent: host.id, name: n.name, item: n, state: n.state, x: x + size.header / 2, y};
+    top.tap = shift + lane * Math.round((top.x - shift) / lane);
     drawing.nodes.push(top);
     for (let c = 0; c < columns; c++) {
       const stem = x + trunk + column * c;

@@ -3,35 +3,46 @@ import {Connections} from '/connections.js';
 import {Graph, sum} from '/graph.js';
 import {details, summary} from '/panel.js';
 import {Table} from '/table.js';
-import {bits, count, matches, time} from '/text.js';
+import {bits, count, identity, matches, node, render, time, withColons} from '/text.js';
 
 const pause = 2000, most = 300;
 const $ = id => document.getElementById(id);
 const moments = [];
 let shown = -1; // the moment that is shown; -1 is the last one
-let selected = '', panel = '';
+let selected = '';
 let viewChosen = false;
 
 const graph = new Graph($('graph'), select);
 const tables = [...$('list').children].map(table => new Table(table, select));
-const connections = new Connections();
+const connections = new Connections(draw);
 const showsConnections = () => !$('connections').hidden;
 
 // ---- data
 
-let token = sessionStorage.getItem('token') ?? '';
-if (location.hash.startsWith('#token=')) {
-  token = decodeURIComponent(location.hash.slice(7));
-  sessionStorage.setItem('token', token);
+let asking = Promise.resolve(), timer;
+let answered; // the time of the last moment for which all requests succeeded
+let lost = false; // whether the last request has failed
+
+const token = () => sessionStorage.getItem('token') ?? '';
+
+// setToken replaces control characters, which no header can carry.
+const setToken = text => sessionStorage.setItem('token', text.trim().replace(/\p{Cc}/gu, '?'));
+
+// takeTokenFromAddress uses the token after #token=, if the address has one.
+function takeTokenFromAddress() {
+  if (!location.hash.startsWith('#token=')) return;
+  const text = location.hash.slice('#token='.length);
+  try {
+    setToken(decodeURIComponent(text));
+  } catch { // it has a % that is no escape
+    setToken(text);
+  }
   history.replaceState(null, '', '/'); // out of sight, and out of the history
 }
 
-let asking = Promise.resolve(), timer;
-let answered; // the time of the last moment for which all requests succeeded
-
 // askSoon asks after the request in progress, if there is one.
 function askSoon() {
-  asking = asking.then(ask);
+  asking = asking.then(ask).catch(reportError);
 }
 
 async function ask() {
@@ -47,32 +58,42 @@ async function ask() {
       if (!connections.recordings) return askForToken();
     }
     answered = moments.at(-1).at;
+    lost = false;
     $('login').hidden = true;
     say(moments.at(-1).error);
-    draw();
   } catch (e) {
+    lost = true;
     say(`weft does not answer: ${e.message}` + (answered ? `. This is how it was at ${time(answered)}.` : ''));
   }
   timer = setTimeout(askSoon, moments.length > 1 ? pause : pause / 2);
+  draw();
 }
 
 // get returns the JSON at a path, or null if the token is missing or wrong.
 async function get(path) {
-  const r = await fetch(path, {headers: token ? {Authorization: 'Bearer ' + token} : {}, signal: AbortSignal.timeout(15000)});
-  if (r.status === 401) return null;
-  if (!r.ok) throw new Error(await r.text());
+  const bytes = String.fromCharCode(...new TextEncoder().encode(token())); // a header has bytes, not letters
+  const r = await fetch(path, {headers: bytes ? {Authorization: 'Bearer ' + bytes} : {}, signal: AbortSignal.timeout(15000)});
+  if (r.status === 401 || r.status === 431) return null; // 431: the token is too long for a header
+  if (!r.ok) throw new Error((await r.text()).trim());
   return r.json();
 }
 
 function askForToken() {
   $('login').hidden = false;
-  say(token ? 'This token is wrong.' : '');
+  $('token').focus();
+  $('token').select();
+  say(token() ? 'This token is wrong.' : '');
 }
 
 // keep adds a moment. Those with the same picture share it, so that ten minutes take little memory.
 function keep(answer, last) {
   const m = {...answer, at: new Date(answer.at), error: answer.error ?? '', rates: new Map()};
   m.picture ??= last.picture;
+  if (last && m.at < last.at) { // the host's clock was set back
+    moments.length = 0;
+    shown = -1;
+    last = undefined;
+  }
   if (last && m.at <= last.at) return;
   const seconds = last && (m.at - last.at) / 1000;
   for (const [id, now] of Object.entries(m.traffic)) {
@@ -108,27 +129,34 @@ function say(text) {
 // ---- what is shown
 
 function draw() {
-  const m = moments.at(shown);
+  rememberPlace();
+  const m = moments.at(showsConnections() ? -1 : shown);
   if (!m) return;
-  const {picture} = m, found = search(picture), total = m.rates.get('here');
+  const {picture} = m, total = m.rates.get('here');
+  const outdated = (lost || m !== moments.at(-1)) && `As of ${time(m.at)}`;
   $('host').textContent = picture.hosts[0].name;
   $('summary').textContent = [
-    picture.phase !== 'serving' && picture.phase, count(picture.hosts.length, 'host'), count(picture.networks.length, 'network'),
+    outdated, picture.phase !== 'serving' && picture.phase,
+    count(picture.hosts.length, 'host'), count(distinct(picture.networks), 'network'),
     count(picture.endpoints.length, 'endpoint'), picture.leftOut && `${picture.leftOut} not shown`,
     total && bits(total.received + total.sent), m.unmeasured.has('here') && 'LAN traffic not measured',
   ].filter(Boolean).join(' · ');
   if (showsConnections()) {
-    const hits = connections.draw(moments.at(-1).picture, searchWords());
-    $('matches').textContent = found ? hits : '';
+    const words = searchWords(), hits = connections.draw(picture, words);
+    $('matches').textContent = words.length ? hits : '';
     return;
   }
+  const found = search(picture);
   $('matches').textContent = found ? found.hits : '';
-  describe(m);
+  $('no-match').hidden = found?.hits !== 0;
+  describe(m, outdated);
   timeline(m);
   if ($('list').hidden) graph.draw(m, selected, found?.items);
   else for (const table of tables) table.draw(m, selected, found?.items);
   if (!viewChosen && picture.endpoints.length) chooseView(!graph.legible());
 }
+
+const distinct = items => new Set(items.map(identity)).size;
 
 function chooseView(asTable) {
   viewChosen = true;
@@ -139,26 +167,22 @@ function chooseView(asTable) {
   draw();
 }
 
-function toggleConnections() {
-  const show = !showsConnections();
+function showConnections(show) {
   $('connections').hidden = !show;
   $('topology').hidden = show;
   $('show-connections').textContent = show ? 'Topology' : 'Connections';
+  connections.recordings = null; // nobody has kept them up to date
+  draw();
   askSoon();
 }
 
-// describe renews the panel, but not under the hands of whoever uses it.
-function describe(m) {
-  const key = selected + m.revision + shown, busy = $('panel').contains(document.activeElement) && document.activeElement !== $('panel');
-  if (busy && panel === key) return;
-  const to = $('to')?.value, top = panel.startsWith(selected) ? $('panel').scrollTop : 0;
-  $('panel').replaceChildren(...selected ? details(m, selected, {select}) : summary(m, select));
-  if (to && panel === key && $('to')) {
-    $('to').value = to;
-    $('to').dispatchEvent(new Event('change'));
-  }
-  $('panel').scrollTop = top;
-  panel = key;
+function describe(m, outdated) {
+  const healthy = outdated ? 'Nothing was reported then' : 'The plugin reports no problems';
+  $('panel').classList.toggle('details', selected !== '');
+  render($('panel'), [
+    outdated && node('p', {class: 'why drifted', text: outdated}),
+    ...selected ? details(m, selected, {select}) : summary(m, select, healthy),
+  ]);
 }
 
 // select shows the details of an item; act also opens a network, or leads to the item.
@@ -167,9 +191,8 @@ function select(id, act) {
     graph.open.add(id.slice(5));
     id = id.slice(5);
   }
+  if (id !== selected) $('panel').scrollTop = 0;
   selected = id;
-  panel = '';
-  $('panel').classList.toggle('details', id !== '');
   draw();
   if (!act || !id) return;
   if ($('list').hidden) graph.show(id);
@@ -178,18 +201,47 @@ function select(id, act) {
 
 const searchWords = () => $('search').value.trim().toLowerCase().split(/\s+/).filter(Boolean);
 
-// search returns the items that match what is typed, and those that lead to them.
+// search returns the IDs of the items that match what is typed, each with its rank, the best first. Containers also
+// match by their network's name.
 function search(picture) {
   const words = searchWords();
   if (!words.length) return null;
-  const items = new Set();
-  let hits = 0;
-  for (const i of [...picture.endpoints, ...picture.networks, ...picture.hosts]) {
-    if (!matches(words, [i.name], [i.id, i.state, i.mode, i.mac, ...i.addresses ?? [], ...i.facts.map(f => f[1])])) continue;
-    items.add(i.id);
-    hits++;
-  }
-  return {items, hits};
+  const networks = new Map(picture.networks.map(n => [n.id, n.name]));
+  const found = [...picture.endpoints, ...picture.networks, ...picture.hosts].filter(i => matches(
+    words, [i.name, networks.get(i.network)], [i.id, i.state, i.mode, i.mac, ...i.addresses ?? [], ...i.facts.map(f => f[1])]));
+  const ranks = found.map(i => [i.id, rank(i, words)]).sort(([, a], [, b]) => a - b);
+  return {items: new Map(ranks), hits: distinct(found)};
+}
+
+// rank is 0 if the words are an item's name, address or port, 1 if they are part of its name, and otherwise 2.
+function rank(item, words) {
+  const typed = withColons(words.join(' '));
+  if ([item.name, ...item.addresses ?? [], ...item.ports ?? []].some(text => withColons(text.toLowerCase()) === typed)) return 0;
+  return matches(words, [item.name], []) ? 1 : 2;
+}
+
+// ---- the browser's history
+
+// rememberPlace saves what somebody looks at in the current entry, for Reload, Back and Forward.
+function rememberPlace() {
+  const place = JSON.stringify({
+    inConnections: showsConnections(), network: connections.network, party: connections.selected,
+    selected, search: $('search').value, asTable: viewChosen ? !$('list').hidden : null,
+  });
+  if (place !== history.state) history.replaceState(place, '');
+}
+
+// arrive shows the place of the current entry. A new entry has none, and leaves the page as it is.
+function arrive() {
+  takeTokenFromAddress();
+  const place = JSON.parse(history.state);
+  if (!place) return askSoon();
+  connections.network = place.network;
+  connections.selected = place.party;
+  selected = place.selected;
+  $('search').value = place.search;
+  showConnections(place.inConnections);
+  if (place.asTable !== null) chooseView(place.asTable);
 }
 
 // ---- time
@@ -199,7 +251,8 @@ function timeline(m) {
   slider.max = Math.max(0, moments.length - 1);
   slider.value = shown < 0 ? moments.length - 1 : shown;
   slider.setAttribute('aria-valuetext', time(m.at));
-  $('live').setAttribute('aria-pressed', shown < 0);
+  $('live').textContent = lost ? 'Offline' : 'Live';
+  $('live').setAttribute('aria-pressed', shown < 0 && !lost);
   $('clock').textContent = time(m.at) + (shown < 0 ? '' : `, ${Math.round((moments.at(-1).at - m.at) / 1000)} s ago`);
   const c = $('spark'), scale = devicePixelRatio, css = getComputedStyle(document.documentElement);
   c.width = c.clientWidth * scale;
@@ -228,10 +281,14 @@ $('time').addEventListener('input', () => {
 $('live').addEventListener('click', () => { shown = -1; draw(); });
 $('search').addEventListener('input', draw);
 $('search').addEventListener('keydown', e => {
-  const m = moments.at(shown), first = e.key === 'Enter' && m && search(m.picture)?.items.values().next().value;
+  const m = moments.at(shown), first = e.key === 'Enter' && m && search(m.picture)?.items.keys().next().value;
   if (first && !showsConnections()) select(first, true);
 });
-$('show-connections').addEventListener('click', toggleConnections);
+$('show-connections').addEventListener('click', () => {
+  history.pushState(null, '');
+  showConnections(!showsConnections());
+});
+window.addEventListener('popstate', arrive); // also after somebody has appended a token to the address
 $('view').addEventListener('click', () => chooseView($('list').hidden));
 $('all').addEventListener('click', () => {
   graph.open = graph.open === true ? new Set() : true;
@@ -244,8 +301,7 @@ $('out').addEventListener('click', () => graph.zoom(.8));
 $('fit').addEventListener('click', () => graph.fit());
 $('login').addEventListener('submit', e => {
   e.preventDefault();
-  token = $('token').value.trim();
-  sessionStorage.setItem('token', token);
+  setToken($('token').value);
   askSoon();
 });
 document.addEventListener('keydown', e => {
@@ -273,5 +329,5 @@ $('theme').addEventListener('click', () => {
 });
 dark.addEventListener('change', theme);
 
+arrive();
 theme();
-askSoon();

@@ -1,13 +1,16 @@
 // What is known of one part of the picture, or all that is wrong.
-import {bits, clip, count, hint, leaseTime, name, node} from '/text.js';
+import {bits, clip, count, hint, identity, leaseTime, name, node} from '/text.js';
 
-// summary lists the findings, and who drops packets now.
-export function summary(moment, select) {
+const mostParts = 200; // in the list of a network's endpoints
+
+// summary lists the findings, and who drops packets now. The title for no findings is the caller's.
+export function summary(moment, select, healthy) {
   const {picture, rates} = moment;
   const drops = picture.endpoints.filter(e => rates.get(e.id)?.dropped > 0);
   const all = picture.findings.length + drops.length;
-  const none = picture.phase === 'serving' ? 'The plugin reports no problems' : 'Not checked yet';
-  const entry = (severity, id, title, ...lines) => node('button', {type: 'button', class: 'finding ' + severity, onclick: () => select(id, true)},
+  const none = picture.phase === 'serving' ? healthy : 'Not checked yet';
+  const entry = (severity, id, title, ...lines) => node('button',
+    {type: 'button', class: 'finding ' + severity, 'data-key': `${id} ${title}`, onclick: () => select(id, true)},
     node('strong', {text: title}), lines.filter(Boolean).map(text => node('span', {text})));
   return [
     node('h2', {text: all ? count(all, 'problem') : none}),
@@ -16,7 +19,7 @@ export function summary(moment, select) {
     hint("This page does not check the host's firewall, its settings or Docker. For those, run ", 'weft doctor'),
     hint('Select a host, a network or a container for details.'),
     picture.noSocket && hint("To show all names and ports, weft needs Docker's socket, which gives it full control of Docker: ", 'weft install --docker-socket'),
-  ].filter(Boolean);
+  ];
 }
 
 // about names the endpoint or network of a finding, which itself may know only the ID.
@@ -34,15 +37,16 @@ export function details(moment, id, actions) {
   if (!item) return [node('h2', {text: 'Not there at this time'}), back(actions)];
   const [kind, parts] = wire ? ['shared by these networks', picture.networks.filter(n => n.wire === wire)]
     : item.network ? ['endpoint', []]
-      : item.host ? [item.mode + ' network', picture.endpoints.filter(e => e.network === item.id)]
+      : item.host ? [item.mode + ' network', members(picture, item)]
         : [item.id === 'here' ? 'this host' : 'host', picture.networks.filter(n => n.host === item.id)];
   const host = item.host && find(picture, item.host), network = item.network && find(picture, item.network);
   const unchecked = item.state === 'ok' && (wire || host && host.id !== 'here');
+  const elsewhere = part => part.host !== (item.host ?? item.id) && ` on ${picture.hosts.find(h => h.id === part.host).name}`;
   const leases = (item.leases ?? []).map(l => ['lease', `${l.address}, ${leaseTime(l, moment.at)}`]);
   return [
     back(actions),
     node('p', {class: 'kind', text: kind}),
-    node('h2', {text: name(item)}), ' ',
+    node('h2', {text: name(item)}),
     !unchecked && node('span', {class: 'badge ' + item.state, text: item.state}),
     ...(item.why ?? []).map(w => node('p', {class: 'why ' + item.state, text: w})),
     ...traffic(moment, item),
@@ -51,15 +55,22 @@ export function details(moment, id, actions) {
     node('dl', {}, [host && ['host', host.name], network && ['network', network.name], ...tunnel(moment, item), ...leases, ...item.facts].filter(Boolean)
       .flatMap(([label, value]) => [node('dt', {text: label}), node('dd', {text: value})])),
     parts.length > 0 && node('h3', {text: count(parts.length, item.host ? 'endpoint' : 'network')}),
-    node('ul', {}, parts.slice(0, 200).map(p => node('li', {}, link(p, actions)))),
-  ].filter(Boolean);
+    node('ul', {}, parts.slice(0, mostParts).map(p => node('li', {}, link(p, actions), elsewhere(p)))),
+    parts.length > mostParts && hint(`The table also has the other ${parts.length - mostParts}.`),
+  ];
+}
+
+// members returns the endpoints of a network. On an overlay, those of the other hosts follow.
+function members(picture, network) {
+  const parts = new Set(picture.networks.filter(n => identity(n) === identity(network)).map(n => n.id));
+  return picture.endpoints.filter(e => parts.has(e.network)).sort((a, b) => (b.host === network.host) - (a.host === network.host));
 }
 
 export const find = (picture, id) => [picture.hosts, picture.networks, picture.endpoints].flatMap(l => l.filter(i => i.id === id))[0];
 
 const back = ({select}) => node('p', {}, node('button', {type: 'button', class: 'link', text: '← All problems', onclick: () => select('', true)}));
 
-const link = (item, {select}) => node('button', {type: 'button', class: 'link', onclick: () => select(item.id, true)},
+const link = (item, {select}) => node('button', {type: 'button', class: 'link', 'data-key': item.id, onclick: () => select(item.id, true)},
   clip([item.name, item.addresses?.[0] ?? ''].filter(Boolean).join(' · ') || item.mac, 40));
 
 function traffic(moment, item) {
@@ -97,8 +108,11 @@ function explain(picture, item, parts) {
   if (!targets.length) return [];
   const command = node('textarea', {readonly: true, rows: 2, 'aria-label': 'Command', onfocus: () => command.select()});
   const choice = node('select', {'aria-label': 'To', id: 'to', onchange: () => say()}, targets.map(([value, text]) => node('option', {value, text})));
-  const say = () => { command.textContent = `weft explain ${address(from)} ${choice.value}`; };
-  const copy = node('button', {type: 'button', id: 'copy', text: 'Copy', onclick: async () => {
+  const say = () => {
+    command.textContent = `weft explain ${address(from)} ${choice.value}`;
+    copy.textContent = 'Copy';
+  };
+  const copy = node('button', {type: 'button', id: 'copy', 'data-key': 'copy', onclick: async () => {
     command.select();
     try {
       await navigator.clipboard.writeText(command.value);
@@ -108,5 +122,5 @@ function explain(picture, item, parts) {
     copy.textContent = 'Copied';
   }});
   say();
-  return [node('h3', {text: `Follow a packet from ${clip(name(from), 24)} to`}), choice, node('div', {class: 'command'}, command, copy)];
+  return [node('h3', {text: `Follow a packet from ${clip(name(from), 24)} to`}), node('div', {}, choice, node('div', {class: 'command'}, command, copy))];
 }

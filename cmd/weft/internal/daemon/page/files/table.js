@@ -61,7 +61,8 @@ export class Table {
     const all = picture[this.table.id].map(item => ({
       item, at, rate: rates.get(item.id), network: names.get(item.network), host: picture.hosts.length > 1 ? names.get(item.host) : '',
     }));
-    const list = all.filter(r => !found || found.has(r.item.id)).sort((a, b) => this.compare(a, b));
+    const rank = r => found ? found.get(r.item.id) : 0;
+    const list = all.filter(r => !found || found.has(r.item.id)).sort((a, b) => rank(a) - rank(b) || this.compare(a, b));
     this.table.hidden = !list.length;
     this.columns.forEach((c, i) => {
       this.heads[i].hidden = !all.some(r => cellText(c, r));

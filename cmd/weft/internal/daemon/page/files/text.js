@@ -11,6 +11,28 @@ export function node(name, {text, ...attributes} = {}, ...children) {
   return n;
 }
 
+const originals = new WeakMap(); // the markup of an element when it was rendered
+
+// render gives an element new children. Old ones that were built alike stay, so that people can select text, and use a
+// menu. The focus stays on the button with the same data-key.
+export function render(element, children) {
+  const focused = element.contains(document.activeElement) && document.activeElement.dataset.key;
+  const old = Map.groupBy(element.children, child => originals.get(child));
+  const wanted = new Set();
+  for (const child of children.filter(Boolean)) {
+    const markup = child.outerHTML;
+    originals.set(child, markup);
+    wanted.add(old.get(markup)?.shift() ?? child);
+  }
+  for (const child of [...old.values()].flat()) child.remove();
+  let next = element.firstElementChild;
+  for (const child of wanted) {
+    if (child === next) next = next.nextElementSibling;
+    else element.insertBefore(child, next);
+  }
+  if (focused) [...element.querySelectorAll('button')].find(b => b.dataset.key === focused)?.focus({preventScroll: true});
+}
+
 export const clip = (s, most) => s.length > most ? s.slice(0, most - 1) + '…' : s;
 
 // clipMiddle keeps the end of a name, which is where the names of one Compose project differ.
@@ -31,6 +53,9 @@ export const dateAndTime = at => at.toLocaleString(undefined, {dateStyle: 'mediu
 
 export const name = item => item.name || item.addresses?.[0] || item.mac;
 
+// identity is the same for all hosts' parts of an overlay. For any other item, it is the ID.
+export const identity = item => item.mode === 'overlay' && item.wire || item.id;
+
 export const hint = (text, command) => node('p', {class: 'hint', text}, command && node('code', {text: command}));
 
 export const order = new Intl.Collator(undefined, {numeric: true}).compare;
@@ -38,11 +63,14 @@ export const order = new Intl.Collator(undefined, {numeric: true}).compare;
 // IDs, MAC addresses and IPv6 addresses contain short words such as "db" by chance.
 const hexadecimal = /[0-9a-f]{9,}|([0-9a-f]{0,4}:){2,}[0-9a-f]*/g, shortWord = /^\w{1,3}$/;
 
+// withColons spells published ports as -p does: 8080→80 and 8080->80 become 8080:80.
+export const withColons = text => text.replace(/→|->/g, ':');
+
 // matches reports whether all words of a search occur in the names or the details of something.
 export function matches(words, names, details) {
   const text = [...names, ...details].join(' ').toLowerCase();
   const plain = [...names, text.replace(hexadecimal, ' ')].join(' ').toLowerCase();
-  return words.every(w => (shortWord.test(w) ? plain : text).includes(w));
+  return words.every(w => shortWord.test(w) ? plain.includes(w) : withColons(text).includes(withColons(w)));
 }
 
 const minute = 60, hour = 60 * minute, day = 24 * hour;
