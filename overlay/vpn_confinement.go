@@ -114,6 +114,12 @@ func (c *Cluster) learnVPNPaths(ctx context.Context, u datapath.Underlay, all []
 		paths.learnMember(member, route, u, vpns)
 	}
 	if setting == "" {
+		for member, route := range routes {
+			choseUnderlay := len(peers) > 0 && member == peers[0] && route.Subnet.Contains(u.Addr)
+			if paths.releaseOnLAN(member, route, vpns) && choseUnderlay {
+				paths.Addr = netip.Addr{} // That peer may still advertise its address in the VPN, so one host has to return first.
+			}
+		}
 		paths.learnDetectedUnderlay(u, vpns)
 	} else {
 		paths.learnNamedUnderlays(u.Addr, all, vpns)

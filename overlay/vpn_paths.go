@@ -9,8 +9,8 @@ import (
 )
 
 // vpnPaths records which members this host reaches through a VPN. The tunnels of plain networks to them may leave only
-// by its links. A VPN that is down leaves no trace in the kernel, so the record is stored, and only grows until the user
-// names another underlay. The zero value confines nothing.
+// by its links. A VPN that is down leaves no trace in the kernel, so the record is stored. It only grows, until the user
+// names another underlay, or a member is back on a LAN of this host. The zero value confines nothing.
 type vpnPaths struct {
 	// Setting is the underlay that the user or the swarm had named when the paths were learned.
 	Setting string `json:",omitempty"`
@@ -97,6 +97,18 @@ func (p *vpnPaths) learnMember(member netip.Addr, route datapath.MemberRoute, u 
 	case !known && p.Addr.IsValid() && len(route.Links) > 0 && !route.Default:
 		p.Members[member] = false
 	}
+}
+
+// releaseOnLAN stops confining a member that is in the subnet of one of this host's cards, and reports whether it did.
+// A VPN has routed that LAN for a while. A subnet that has this host's address in the VPN merely overlaps the VPN's.
+func (p *vpnPaths) releaseOnLAN(member netip.Addr, route datapath.MemberRoute, vpns []string) bool {
+	isVPN := func(link string) bool { return p.allows(link) || slices.Contains(vpns, link) }
+	onLAN := route.Subnet.IsValid() && !route.Subnet.Contains(p.Addr) && !slices.ContainsFunc(route.Links, isVPN)
+	if !onLAN || !p.Members[member] {
+		return false
+	}
+	p.Members[member] = false
+	return true
 }
 
 // elements returns the firewall's elements that confine the tunnels at a port to some members.

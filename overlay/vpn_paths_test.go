@@ -24,6 +24,7 @@ type vpnStep struct {
 var vpnUnderlays = map[string]datapath.Underlay{
 	"eth0": {Link: "eth0", MTU: 1500, Addr: netip.MustParseAddr("192.0.2.1"), Net: netip.MustParsePrefix("192.0.2.0/24")},
 	"eth1": {Link: "eth1", MTU: 1500, Addr: netip.MustParseAddr("198.51.100.1"), Net: netip.MustParsePrefix("198.51.100.0/24")},
+	"eth2": {Link: "eth2", MTU: 1500, Addr: netip.MustParseAddr("10.0.0.1"), Net: netip.MustParsePrefix("10.0.0.0/8")},
 	"wg0":  {Link: "wg0", MTU: 1500, Addr: netip.MustParseAddr("10.9.0.1"), Net: netip.MustParsePrefix("10.9.0.0/24")},
 	"tun0": {Link: "tun0", MTU: 1500, Addr: netip.MustParseAddr("10.8.0.1"), Net: netip.MustParsePrefix("10.8.0.0/24")},
 }
@@ -75,6 +76,23 @@ func TestPlainTunnelsAreConfinedToTheirVPN(t *testing.T) {
 		"VPN announces the LAN": {onLAN, []vpnStep{
 			{detected: "eth0", route: "wg0", want: "192.0.2.1 []"},
 		}},
+		"VPN routes the LAN for a while": {onLAN, []vpnStep{
+			{detected: "eth0", route: "eth0", want: "192.0.2.1 []"},
+			{detected: "wg0", route: "wg0", want: "10.9.0.1 [wg0]"},
+			{detected: "eth0", route: "eth0", want: "192.0.2.1 []"},
+		}},
+		"VPN routes the LAN of a second card for a while": {"198.51.100.2", []vpnStep{
+			{detected: "eth0", route: "wg0", want: "192.0.2.1 [wg0]"},
+			{detected: "eth0", route: "eth1", want: "192.0.2.1 []"},
+		}},
+		"a router leads to the subnet of a stopped VPN": {onVPN, []vpnStep{
+			{detected: "wg0", route: "wg0", want: "10.9.0.1 [wg0]"},
+			{detected: "eth0", route: "eth0", want: "10.9.0.1 [wg0]", advice: "eth0"},
+		}},
+		"a card's subnet covers that of a stopped VPN": {onVPN, []vpnStep{
+			{detected: "wg0", route: "wg0", want: "10.9.0.1 [wg0]"},
+			{detected: "eth2", route: "eth2", want: "10.9.0.1 [wg0]", advice: "eth2"},
+		}},
 		"routes fail over between cards": {remote, []vpnStep{
 			{detected: "eth1", route: "eth1", want: "198.51.100.1 []"},
 			{detected: "eth0", route: "default eth0", want: "192.0.2.1 []"},
@@ -92,6 +110,30 @@ func TestPlainTunnelsAreConfinedToTheirVPN(t *testing.T) {
 	}
 }
 
+// If the VPN has routed the LAN on both hosts, each has advertised its address in the VPN. One must return first.
+func TestHostReturnsToLANOfItsPeerBeforeThatPeer(t *testing.T) {
+	b := newFakeHost(t)
+	inVPN, peer := netip.MustParseAddr("10.9.0.2"), netip.MustParseAddr("192.0.2.2")
+	b.start(JoinConfig{Peers: []string{peer.String()}})
+	learn := func(link string, routes map[netip.Addr]datapath.MemberRoute) vpnPaths {
+		b.c.c.Routes = func(context.Context, netip.Addr, []netip.Addr) (map[netip.Addr]datapath.MemberRoute, []string, error) {
+			return routes, []string{"wg0"}, nil
+		}
+		if err := b.c.learnVPNPaths(t.Context(), vpnUnderlays[link], nil); err != nil {
+			t.Fatal(err)
+		}
+		return *b.c.vpn.paths.Load()
+	}
+	learn("wg0", map[netip.Addr]datapath.MemberRoute{peer: {Links: []string{"wg0"}}, inVPN: {Links: []string{"wg0"}}})
+	paths := learn("eth0", map[netip.Addr]datapath.MemberRoute{
+		peer:  {Links: []string{"eth0"}, Subnet: vpnUnderlays["eth0"].Net},
+		inVPN: {Links: []string{"eth0"}, Default: true},
+	})
+	if paths.Addr.IsValid() || paths.confines(peer) || !paths.confines(inVPN) {
+		t.Errorf("got %+v, want only %s confined, and no address in the VPN", paths, inVPN)
+	}
+}
+
 // takeVPNStep restarts the host in a state, and returns the values for vpnStep.want and vpnStep.advice.
 func (b *fakeHost) takeVPNStep(step vpnStep, member netip.Addr) (got, advice string) {
 	b.t.Helper()
@@ -105,7 +147,11 @@ func (b *fakeHost) takeVPNStep(step vpnStep, member netip.Addr) (got, advice str
 	b.c.c.Routes = func(_ context.Context, _ netip.Addr, members []netip.Addr) (map[netip.Addr]datapath.MemberRoute, []string, error) {
 		routes := map[netip.Addr]datapath.MemberRoute{}
 		for _, a := range members {
-			routes[a] = datapath.MemberRoute{Links: strings.Fields(links), Default: isDefault}
+			route := datapath.MemberRoute{Links: strings.Fields(links), Default: isDefault}
+			if subnet := vpnUnderlays[links].Net; !isDefault && subnet.Contains(a) {
+				route.Subnet = subnet
+			}
+			routes[a] = route
 		}
 		return routes, []string{"wg0", "tun0"}, nil
 	}

@@ -22,6 +22,7 @@ import (
 type vpnSite struct {
 	t        *testing.T
 	underlay string // the setting UNDERLAY
+	peers    string // the format of a host's peers, with the other host's number
 	hosts    [2]*policyHost
 	boxes    [2]policyBox
 }
@@ -32,21 +33,33 @@ const countLeaks = `nft 'add table inet leaks; add chain inet leaks out { type f
 
 func newVPNSite(t *testing.T, underlay string) *vpnSite {
 	t.Helper()
-	s := &vpnSite{t: t, underlay: underlay}
+	s := newVPNHosts(t, underlay)
+	s.startOverlay()
+	return s
+}
+
+// newVPNHosts names the peers in the LAN too, so that they can find each other without the VPN.
+func newVPNHosts(t *testing.T, underlay string) *vpnSite {
+	t.Helper()
+	s := &vpnSite{t: t, underlay: underlay, peers: "10.9.0.%d,192.0.2.%[1]d"}
 	for i := range s.hosts {
 		s.hosts[i] = &policyHost{t: t, n: i + 1, dir: t.TempDir(), id: strings.Repeat(fmt.Sprint(i+1), 64)}
 	}
 	s.connectLAN()
 	s.startVPN()
+	return s
+}
+
+func (s *vpnSite) startOverlay() {
+	s.t.Helper()
 	s.startPlugins()
 	for _, h := range s.hosts {
 		if status, answer := h.create(""); status != 200 {
-			t.Fatal(answer)
+			s.t.Fatal(answer)
 		}
 	}
 	s.startContainers(1)
 	s.awaitTraffic("at first")
-	return s
 }
 
 // connectLAN gives the hosts new namespaces.
@@ -73,10 +86,9 @@ func (s *vpnSite) startVPN() {
 	}
 }
 
-// startPlugins names the hosts in the LAN too, so that they can find each other without the VPN.
 func (s *vpnSite) startPlugins() {
 	for _, h := range s.hosts {
-		token := testToken(fmt.Sprintf("10.9.0.%d,192.0.2.%[1]d", 3-h.n))
+		token := testToken(fmt.Sprintf(s.peers, 3-h.n))
 		h.Plugin = servetest.StartIn(s.t, h.ns, h.dir, token, "UNDERLAY="+s.underlay)
 		h.AwaitServing(s.t)
 	}
@@ -197,6 +209,29 @@ func TestPlainOverlayLeavesItsVPNForNamedUnderlay(t *testing.T) {
 	})
 	s.stopPlugins()
 	s.underlay = "lan0"
+	s.startPlugins()
+	s.awaitTraffic("on the LAN")
+}
+
+func TestPlainOverlayReturnsToLANThatVPNHasRouted(t *testing.T) {
+	t.Parallel()
+	s := newVPNHosts(t, "")
+	s.peers = "192.0.2.%d"
+	s.startOverlay()
+
+	s.stopPlugins()
+	for _, h := range s.hosts {
+		h.ns.Exec("ip", "route", "add", "192.0.2.0/25", "dev", "vpn0")
+	}
+	s.startPlugins()
+	for _, h := range s.hosts {
+		waittest.Until(t, "the tunnels move into the VPN", func() bool {
+			return statusOf(t, h.Plugin).Networks[0].Underlay.String() == fmt.Sprintf("10.9.0.%d", h.n)
+		})
+	}
+
+	s.stopPlugins()
+	s.hosts[0].ns.Exec("ip", "link", "del", "vpn0")
 	s.startPlugins()
 	s.awaitTraffic("on the LAN")
 }

@@ -54,6 +54,8 @@ type Underlay struct {
 type MemberRoute struct {
 	Links   []string // the links of its next hops; none if there is no route
 	Default bool     // whether it is a default route, or a VPN's replacement for one
+	// Subnet is the subnet of the route's link that has the member, or the zero value if a router lies between.
+	Subnet netip.Prefix
 }
 
 // Sub is a macvlan or ipvlan interface in any namespace. A container can change every property of its own interface

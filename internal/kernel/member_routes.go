@@ -33,6 +33,10 @@ func (k *Kernel) MemberRoutes(ctx context.Context, from netip.Addr, members []ne
 	for _, l := range all {
 		names[l.Index] = l.Name
 	}
+	addrs, err := k.links.AddressesOf(ctx)
+	if err != nil {
+		return nil, nil, fmt.Errorf("list addresses: %w", err)
+	}
 	routes := make(map[netip.Addr]datapath.MemberRoute, len(members))
 	for _, member := range members {
 		links, bits := k.links.MatchRoute(from, member)
@@ -40,6 +44,11 @@ func (k *Kernel) MemberRoutes(ctx context.Context, from netip.Addr, members []ne
 		for _, index := range links {
 			if name, ok := names[index]; ok {
 				route.Links = append(route.Links, name)
+			}
+			for _, a := range addrs[index] {
+				if a.Bits() == bits && a.Contains(member) {
+					route.Subnet = a.Masked()
+				}
 			}
 		}
 		routes[member] = route
