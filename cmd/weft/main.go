@@ -277,13 +277,15 @@ func usageErrorf(format string, args ...any) error {
 func commandGroup(name, short string, list ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{Use: name + " COMMAND", Short: short, Args: cobra.ArbitraryArgs}
 	c.AddCommand(list...)
-	c.RunE = func(_ *cobra.Command, args []string) error {
+	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return errNoSubcommand
 		}
 		var names []string
-		for _, l := range list {
-			names = append(names, l.Name())
+		for _, sub := range c.Commands() {
+			if sub.IsAvailableCommand() {
+				names = append(names, sub.Name())
+			}
 		}
 		return usageErrorf("%s %s: unknown; choose from %s", name, args[0], strings.Join(names, ", "))
 	}

@@ -33,10 +33,16 @@ func (p program) secret() *cobra.Command {
 				return result, err
 			}
 			result, err := secretStep(name, data, send)
-			if err != nil || name != overlay.SecretRemove {
-				return err
+			switch {
+			case err != nil:
+			case name == overlay.SecretAdd:
+				_, err = fmt.Fprintln(p.out, "This host accepts the new password too. Once all hosts do, run `weft secret use` on each.")
+			case name == overlay.SecretUse:
+				_, err = fmt.Fprintln(p.out, "This host sends with that password. Once all hosts do, run `weft secret remove` with the old one.")
+			default:
+				err = p.reportSecretRemoval(result)
 			}
-			return p.reportSecretRemoval(result)
+			return err
 		}
 		return c
 	}
@@ -53,7 +59,7 @@ func (p program) secret() *cobra.Command {
 	return c
 }
 
-// reportSecretRemoval says what `weft secret remove` has left undone. A password that matches nothing is an error only
+// reportSecretRemoval says what `weft secret remove` has done, or left undone. A password that matches nothing is an error only
 // while a spare key remains, so that the step can be repeated.
 //
 // weft keeps no list of removed keys, so it cannot tell a typo from a repeated step. The command judges that, not
@@ -67,6 +73,8 @@ func (p program) reportSecretRemoval(result overlay.SecretResult) error {
 		_, _ = fmt.Fprintln(p.err, "nothing matched; this host accepts only the password that it sends with")
 	case result.SpareKeys > 0:
 		_, _ = fmt.Fprintf(p.err, "this host still accepts %d passwords; %s\n", result.SpareKeys+1, remedy)
+	default:
+		_, _ = fmt.Fprintln(p.out, "This host now refuses that password.")
 	}
 	return nil
 }

@@ -23,6 +23,13 @@ import (
 // in refused. It returns the passwords that the plugin received, and the exit code.
 func passwordsSent(t *testing.T, step, file string, refused ...string) (sent []string, code int) {
 	t.Helper()
+	sent, code, _ = runSecretStep(t, step, file, refused...)
+	return sent, code
+}
+
+// runSecretStep is passwordsSent, and also returns the standard output.
+func runSecretStep(t *testing.T, step, file string, refused ...string) (sent []string, code int, out string) {
+	t.Helper()
 	socket := filepath.Join(t.TempDir(), daemon.AdminSocket)
 	listener, err := plugin.Listen(socket)
 	if err != nil {
@@ -46,14 +53,14 @@ func passwordsSent(t *testing.T, step, file string, refused ...string) (sent []s
 	go func() { served <- admin.Serve(ctx, listener, map[string]admin.Call{admin.PathSecret: answer}, log) }()
 	p := testProgram(t, nil)
 	p.in = strings.NewReader(file)
-	code, _, _ = runProgram(t, p, "secret", step, "--socket", socket)
+	code, out, _ = runProgram(t, p, "secret", step, "--socket", socket)
 	stop()
 	if err := <-served; err != nil {
 		t.Error(err)
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	return sent, code
+	return sent, code, out
 }
 
 func TestSecretReadsFilesAsEditorsSaveThem(t *testing.T) {
@@ -102,6 +109,15 @@ func TestSecretRemoveMatchesEitherReadingOfFile(t *testing.T) {
 		})
 		if err != nil || result.Unmatched != unmatched {
 			t.Errorf("the host accepts %q: %+v, %v", accepted, result, err)
+		}
+	}
+}
+
+func TestSecretStepsSayWhatTheyDid(t *testing.T) {
+	for step, want := range map[string]string{"add": "`weft secret use`", "use": "`weft secret remove`", "remove": "refuses that password"} {
+		_, code, out := runSecretStep(t, step, "the new one\n")
+		if code != 0 || !strings.Contains(out, want) || strings.Count(out, "\n") != 1 {
+			t.Errorf("%s: exit code %d, %q; want one line with %s", step, code, out, want)
 		}
 	}
 }
