@@ -43,7 +43,8 @@ type Change struct {
 }
 
 // Apply checks and makes a change, and leaves the plugin serving, even if it was disabled or had failed. After an error,
-// the plugin is as it was. Either result is on the disk. restarted is false if there was nothing to do.
+// the plugin is as it was, or the error says that it is disabled. Either result is on the disk. restarted is false if
+// there was nothing to do.
 func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) (restarted bool, err error) {
 	if !h.Runner.DryRun {
 		if _, err := h.Check(plugin, change.Values); err != nil { // A wrong value comes first, because the lock needs root.
@@ -92,7 +93,19 @@ func (h Host) Apply(ctx context.Context, plugin *engine.Managed, change Change) 
 	if err != nil && !plugin.Enabled {
 		return true, DisabledError{Cause: err, damage: pluginfiles.CheckProgram(plugin.Dir)}
 	}
+	if err != nil && h.isDisabled(ctx, plugin) {
+		return true, fmt.Errorf("%w; the plugin is disabled now, so containers with its networks do not start; "+
+			"fix that error, and repeat this command", err)
+	}
 	return true, err
+}
+
+// isDisabled reports whether the engine says that a plugin is disabled, also after an interrupt.
+func (h Host) isDisabled(ctx context.Context, plugin *engine.Managed) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
+	defer cancel()
+	now, err := h.Docker.Manage(ctx, plugin.Name)
+	return err == nil && !now.Enabled
 }
 
 // DisabledError is the failure of a change to a plugin that was disabled before.

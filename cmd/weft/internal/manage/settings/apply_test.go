@@ -24,6 +24,7 @@ type fakeEngine struct {
 	mu      sync.Mutex
 	version string
 	enabled bool
+	full    bool // whether the disk is full, so that only disabling succeeds
 	changes []string
 	// states has each container's state before and after the first change.
 	states map[string][2]engine.Container
@@ -35,6 +36,8 @@ func (e *fakeEngine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	object, action := path.Base(path.Dir(r.URL.Path)), path.Base(r.URL.Path)
 	states, isContainer := e.states[object]
 	switch {
+	case r.Method == http.MethodPost && e.full && action != "disable":
+		http.Error(w, `{"message":"no space left on device"}`, http.StatusInternalServerError)
 	case r.Method == http.MethodPost:
 		body, _ := io.ReadAll(r.Body)
 		e.changes = append(e.changes, action+" "+object+string(body))
@@ -103,6 +106,17 @@ func TestApplyEndsServingOrAsBefore(t *testing.T) {
 		if got != c.want || (err != nil) != c.wantErr {
 			t.Errorf("%s: %s, %v; want %s", name, got, err, c.want)
 		}
+	}
+}
+
+func TestApplySaysIfItLeavesThePluginDisabled(t *testing.T) {
+	_, _, err := (&fakeEngine{enabled: true, full: true}).apply(t, "new")
+	if text := fmt.Sprint(err); !strings.Contains(text, "no space left") || !strings.Contains(text, "the plugin is disabled now") {
+		t.Errorf("on a full disk: %v", err)
+	}
+	_, _, err = (&fakeEngine{enabled: true}).apply(t, "new", 2)
+	if err == nil || strings.Contains(err.Error(), "disabled") {
+		t.Errorf("after a rollback: %v", err)
 	}
 }
 
