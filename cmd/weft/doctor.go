@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/manage/hostdns"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/progress"
@@ -92,7 +94,7 @@ func (p program) collectFacts(ctx context.Context, find func() ([]string, error)
 		} else if err := admin.Post(ctx, s, admin.PathSettings, struct{}{}, &x.Settings); err != nil {
 			f.Unread = append(f.Unread, err.Error())
 		}
-		if x.Policies, err = policyTexts(ctx, x); err != nil {
+		if err := readPolicies(ctx, &x); err != nil {
 			f.Unread = append(f.Unread, err.Error())
 		}
 		if x.ForSwarm() {
@@ -150,19 +152,16 @@ func (p program) readEngineFacts(ctx context.Context, f *doctor.Facts) {
 	f.NoteUnread(f.ProbeGateways(ctx))
 }
 
-// policyTexts requests the policies of a plugin's networks, if its status shows any.
-func policyTexts(ctx context.Context, x doctor.Plugin) (map[string]string, error) {
-	texts := map[string]string{}
-	for _, n := range x.Networks {
-		if n.Options["policy"] == "" && !n.PolicyByCommand {
-			continue
-		}
-		var list []matrix.Network
-		err := admin.Post(ctx, x.Socket, admin.PathPolicy, daemon.PolicyRequest{}, &list)
-		for _, m := range list {
-			texts[m.ID] = m.Policy
-		}
-		return texts, err
+// readPolicies requests the policies and containers of a plugin's networks, if one has a policy or dns=true.
+func readPolicies(ctx context.Context, x *doctor.Plugin) error {
+	x.Policies, x.Members = map[string]string{}, map[string][]matrix.Member{}
+	needed := func(n status.Network) bool { return n.Options["policy"] != "" || n.PolicyByCommand || n.SharesNames() }
+	if !slices.ContainsFunc(x.Networks, needed) {
+		return nil
 	}
-	return texts, nil
+	list, err := fetchPolicies(ctx, x.Socket)
+	for _, m := range list {
+		x.Policies[m.ID], x.Members[m.ID] = m.Policy, m.Members
+	}
+	return err
 }

@@ -174,15 +174,35 @@ func (n *Network) Check(t mode.Traits, f datapath.LinkFacts, exists bool) {
 	}
 }
 
+// EgressGateway returns the container or group through which the network's traffic leaves, or the zero value.
+func (n Network) EgressGateway() record.Via {
+	kind, name, _ := strings.Cut(n.Options["egress"], ":")
+	if kind == "container" {
+		return record.Via{Container: name}
+	}
+	return record.Via{Group: name}
+}
+
+// HasEgressGateway reports whether the network is behind an egress gateway, running or not.
+func (n Network) HasEgressGateway() bool { return n.EgressGateway().Set() }
+
+// LimitsEgress reports whether the network has an egress gateway or egress_allow.
+func (n Network) LimitsEgress() bool { return n.HasEgressGateway() || n.Options["egress_allow"] != "" }
+
+// SharesNames reports whether weft's DNS serves the names of the network's containers on all hosts.
+func (n Network) SharesNames() bool {
+	return n.Mode == record.ModeOverlay && n.Options["dns"] == "true"
+}
+
 // CheckEgressGateway sets EgressGatewayMissing if endpoints are up but the network's egress gateway is not.
 func (n *Network) CheckEgressGateway(list []Endpoint) {
-	n.EgressGatewayMissing = n.Options["egress"] != "" && slices.ContainsFunc(list, func(e Endpoint) bool { return e.State == "up" }) &&
+	n.EgressGatewayMissing = n.HasEgressGateway() && slices.ContainsFunc(list, func(e Endpoint) bool { return e.State == "up" }) &&
 		!slices.ContainsFunc(list, func(e Endpoint) bool { return e.State == "up" && e.EgressGateway })
 }
 
 // EgressGatewayRemedy returns what to do if the network's egress gateway is missing.
 func (n Network) EgressGatewayRemedy() string {
-	if group, ok := strings.CutPrefix(n.Options["egress"], "group:"); ok {
+	if group := n.EgressGateway().Group; group != "" {
 		return "start that container, or connect it with --driver-opt group=" + group
 	}
 	return "start that container, or connect it"

@@ -165,6 +165,9 @@ func (m Member) Matches(word string) bool {
 	return slices.Contains(m.Names, word) || isID || err == nil && slices.Contains(m.Addrs, a)
 }
 
+// AdvertisesAliases reports whether a container of another host has further names. Its host then has Docker's socket.
+func (m Member) AdvertisesAliases() bool { return m.Host != "" && len(m.Names) > 1 }
+
 // IsIn reports whether a word is one of the container's groups.
 func (m Member) IsIn(word string) bool { return slices.Contains(m.Groups, strings.ToLower(word)) }
 

@@ -27,7 +27,7 @@ var checks = []func(Facts) []health.Finding{
 	checkPassword, checkSpareKeys, checkEngineSettings, checkUnpinnedAddresses, checkRenamedContainers, checkDisplacedContainers,
 	checkIPAMMisreads, checkLostIPAMOptions, checkDHCPSubnets, checkEndpointMisreads, checkMACFilters, checkNewRouters,
 	checkNetworkManagers, checkForeignAddresses, checkRemovedNetworks,
-	checkDisabledSwarmPlugin, checkSwarmSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,
+	checkDisabledSwarmPlugin, checkSwarmSocket, checkNameSocket, checkUnallocatedNetworks, checkUnallocatedTasks, checkRefusedTasks,
 }
 
 // Findings runs all checks and returns their findings, the most severe first.

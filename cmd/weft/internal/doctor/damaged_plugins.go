@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/pluginfiles"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/upgrade"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 )
 
@@ -21,6 +22,16 @@ func (f Facts) damagedPlugins() map[string]string {
 		}
 	}
 	return damages
+}
+
+// halfUpgradedPlugins returns the names of the plugins whose last upgrade was not finished.
+func (f Facts) halfUpgradedPlugins() (names []string) {
+	for _, p := range f.installedPlugins() {
+		if upgrade.Unfinished(p.dir) {
+			names = append(names, strings.TrimSuffix(p.Name, ":latest"))
+		}
+	}
+	return names
 }
 
 func (f Facts) isDamaged(plugin string) bool { return f.DamagedPlugins[plugin] != "" }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -57,7 +56,7 @@ func (f Facts) lacksDefaultRoute(p Plugin, c engine.Container) bool {
 		if slices.ContainsFunc(f.Engine.Networks, func(n engine.Network) bool { return n.ID == e.Network && n.Internal }) {
 			continue
 		}
-		limited := slices.ContainsFunc(p.Networks, func(n status.Network) bool { return n.ID == e.Network && explain.LimitsEgress(n) })
+		limited := slices.ContainsFunc(p.Networks, func(n status.Network) bool { return n.ID == e.Network && n.LimitsEgress() })
 		if !limited || e.Gateway4 != "" {
 			return false
 		}

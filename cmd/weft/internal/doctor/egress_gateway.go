@@ -28,7 +28,7 @@ func checkEgressGateways(f Facts) (list []health.Finding) {
 	endpoints := map[string]status.Endpoint{}
 	for _, p := range f.Plugins {
 		for _, n := range p.Networks {
-			closed[n.ID] = n.Options["egress"] != "" || n.Egress == record.EgressNone
+			closed[n.ID] = n.HasEgressGateway() || n.Egress == record.EgressNone
 		}
 		for _, e := range p.Endpoints {
 			endpoints[e.ID] = e
@@ -58,7 +58,7 @@ func checkEgressGateways(f Facts) (list []health.Finding) {
 
 // isBehindGateway reports whether an endpoint is up, and its traffic leaves through another container.
 func (f Facts) isBehindGateway(e status.Endpoint) bool {
-	return e.State == "up" && !e.EgressGateway && f.statusOf(engine.Network{ID: e.Network}).Options["egress"] != ""
+	return e.State == "up" && !e.EgressGateway && f.statusOf(engine.Network{ID: e.Network}).HasEgressGateway()
 }
 
 // filters reports whether weft sees and limits all that a container sends through an endpoint. With egress=engine, the

@@ -20,6 +20,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/internal/dhcp"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/logs"
@@ -104,6 +105,8 @@ type Facts struct {
 	portReaders portreader.Readers
 	// unfinishedMoves lists the moves of networks that have a journal.
 	unfinishedMoves []move.Unfinished
+	// halfUpgraded lists the plugins whose last upgrade was not finished.
+	halfUpgraded []string
 	// hasServiceRecords is set if weft has run as a service on this host.
 	hasServiceRecords bool
 	// noNameserver is set if the host has no DNS server.
@@ -125,9 +128,11 @@ type Plugin struct {
 	Settings map[string]string
 	// Policies holds the text of each network's policy, by network ID; empty if no network has one, or they are unknown.
 	Policies map[string]string
-	Socket   string // the path of the admin socket; empty if there is none
-	Error    string // the error if the plugin does not respond
-	Slow     bool   // whether that error is a timeout
+	// Members holds each network's containers on all hosts, by network ID, if a network has a policy or dns=true.
+	Members map[string][]matrix.Member
+	Socket  string // the path of the admin socket; empty if there is none
+	Error   string // the error if the plugin does not respond
+	Slow    bool   // whether that error is a timeout
 	// Bytes and Inodes are the free space on the file system that holds the plugin's records.
 	Bytes, Inodes uint64
 	Files         hostinfo.Files
@@ -180,6 +185,7 @@ func (f *Facts) Read(ctx context.Context, log logrus.FieldLogger, root string) {
 	f.wantedDNS = resolver.ServersIn(filepath.Join(root, "etc/resolv.conf"))
 	f.DisabledForSwarm = f.disabledSwarmPlugins()
 	f.DamagedPlugins = f.damagedPlugins()
+	f.halfUpgraded = f.halfUpgradedPlugins()
 	f.readUnfinishedMoves()
 	for i := range f.Plugins {
 		p := &f.Plugins[i]

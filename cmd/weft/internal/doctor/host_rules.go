@@ -57,7 +57,7 @@ func (f Facts) comparableNetwork(n status.Network) (known engine.Network, ok boo
 	if i < 0 {
 		return known, false
 	}
-	return f.Engine.Networks[i], f.forwardsLikeDockersBridge(n, f.Engine.Networks[i])
+	return f.Engine.Networks[i], f.forwardsLikeDockersBridge(n)
 }
 
 // namesAllBridges reports whether an nftables table has a rule for each of weft's bridges. They can have any names,
@@ -154,10 +154,9 @@ func addRuleEffect(list []ruleEffect, e ruleEffect) []ruleEffect {
 }
 
 // forwardsLikeDockersBridge reports whether the host is the gateway of a network, on a bridge that weft has made.
-func (f Facts) forwardsLikeDockersBridge(n status.Network, known engine.Network) bool {
+func (f Facts) forwardsLikeDockersBridge(n status.Network) bool {
 	ownBridge := slices.ContainsFunc(f.Host.Links, func(l link) bool { return l.Name == n.Link && l.Ours && l.Kind == "bridge" })
-	ownEgress := known.Options["egress_allow"] != "" || strings.Contains(known.Options["egress"], ":") // as in container:NAME
-	return ownBridge && n.Egress == record.EgressDriver && n.Mode != record.ModeRouted && !ownEgress
+	return ownBridge && n.Egress == record.EgressDriver && n.Mode != record.ModeRouted && !n.LimitsEgress()
 }
 
 // bridgeNetwork describes a network, and the same one with Docker's driver.

@@ -58,13 +58,23 @@ func checkPlugins(f Facts) (list []health.Finding) {
 		} else if names := f.installed(p); slices.ContainsFunc(names, f.isDamaged) {
 			x = x.Doing("replace the plugin's damaged files first")
 		} else if names != nil {
-			x = x.Doing("docker plugin enable %s", strings.Join(names, "; docker plugin enable "))
+			x = x.Doing("%s", f.enableAdvice(names...))
 		} else if f.Drivers != nil {
 			x = x.Doing("run `weft install` again, with the same name and settings: docs/install.md; or start the package's service")
 		}
 		list = append(list, x)
 	}
 	return list
+}
+
+// enableAdvice says how to start disabled plugins. After an unfinished upgrade, a plugin may lack files or settings.
+func (f Facts) enableAdvice(names ...string) string {
+	for _, name := range names {
+		if slices.Contains(f.halfUpgraded, name) {
+			return "the upgrade of plugin " + name + " was interrupted; repeat `weft install`, with the same bundle and arguments"
+		}
+	}
+	return "docker plugin enable " + strings.Join(names, "; docker plugin enable ")
 }
 
 // hasStoppedService reports whether a plugin that was not found is the service, whose socket ends with its process.

@@ -20,7 +20,8 @@ func checkPolicyRules(f Facts) (list []health.Finding) {
 			if err != nil {
 				continue // the network's policy is absent or unknown
 			}
-			list = append(list, unmatchedDenies(n, current)...)
+			list = append(list, unmatchedRules(n, health.DenyUnmatched, "deny", current.Deny)...)
+			list = append(list, unmatchedRules(n, health.AllowUnmatched, "allow", current.Allow)...)
 			list = append(list, hostLocalRules(n, current)...)
 			list = append(list, f.swallowedRules(n, current)...)
 		}
@@ -28,15 +29,15 @@ func checkPolicyRules(f Facts) (list []health.Finding) {
 	return list
 }
 
-// unmatchedDenies returns a finding for each deny rule with a group that no container has.
-func unmatchedDenies(n status.Network, current policy.Policy) (list []health.Finding) {
-	for _, rule := range current.Deny {
+// unmatchedRules returns a finding for each rule with a group that no container has.
+func unmatchedRules(n status.Network, code health.Code, verb string, rules []policy.Rule) (list []health.Finding) {
+	for _, rule := range rules {
 		groups := policy.Policy{Deny: []policy.Rule{rule}}.Groups()
 		empty := slices.DeleteFunc(groups, func(group string) bool {
 			return !slices.Contains(n.EmptyGroups, group) || input.LooksLikeAddress(group) // the plugin itself reports mistyped addresses
 		})
 		if len(empty) > 0 {
-			list = append(list, health.DenyUnmatched.Of("network "+terminal.Short(n.ID), "deny %s: %s", rule, policy.Unused(empty)).About(n.ID))
+			list = append(list, code.Of("network "+terminal.Short(n.ID), "%s %s: %s", verb, rule, policy.Unused(empty)).About(n.ID))
 		}
 	}
 	return list

@@ -22,7 +22,10 @@ func TestRulesWithoutEffectAreReported(t *testing.T) {
 			network: status.Network{EmptyGroups: []string{"all"}}, policy: "deny web -> all",
 			code: health.DenyUnmatched, detail: "deny web -> all: no container has group all (did you mean any?)",
 		},
-		"an allow with an empty group":            {network: status.Network{EmptyGroups: []string{"db"}}, policy: "policy=closed\nallow web -> db"},
+		"an allow with an empty group": {
+			network: status.Network{EmptyGroups: []string{"bd"}}, policy: "policy=closed\nallow web -> bd",
+			code: health.AllowUnmatched, detail: "allow web -> bd: no container has group bd",
+		},
 		"a rule in a comment":                     {policy: "deny web -> host tcp 22", deny: folded, code: health.MisreadOption, detail: "# no ssh web -> lan"},
 		"a rule in a comment, and a later policy": {policy: "deny web -> host tcp 22; web -> lan", deny: folded},
 		"a mistyped address": {

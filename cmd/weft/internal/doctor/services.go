@@ -52,7 +52,7 @@ func (f Facts) unservedService(p Plugin, s engine.Service) health.Finding {
 		finding.Detail += ", for which kernel " + f.Host.Kernel + " is too old"
 		finding.Do += "; or boot Linux " + hostinfo.ServiceAddresses.Linux + " or later"
 	case managed: // Only a managed plugin can get the socket.
-		finding.Do += "; or, on each node, " + f.grantSwarmSocket(p)
+		finding.Do += "; or, on each node, " + f.grantSocket(p)
 	}
 	return finding
 }

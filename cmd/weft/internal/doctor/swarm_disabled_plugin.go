@@ -32,7 +32,7 @@ func checkDisabledSwarmPlugin(f Facts) (list []health.Finding) {
 		return nil
 	}
 	for _, name := range f.DisabledForSwarm {
-		list = append(list, health.PluginDown.Of("plugin "+name, "it is disabled").Doing("docker plugin enable %s", name))
+		list = append(list, health.PluginDown.Of("plugin "+name, "it is disabled").Doing("%s", f.enableAdvice(name)))
 	}
 	return list
 }

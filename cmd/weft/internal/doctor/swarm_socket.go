@@ -8,6 +8,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -16,8 +17,7 @@ import (
 // serves the service addresses that other nodes advertise.
 func checkSwarmSocket(f Facts) (list []health.Finding) {
 	for _, p := range f.Plugins {
-		driver, _ := DriverOf(p, f.Drivers)
-		if !p.ForSwarm() || !slices.Contains(f.Mounts, Mount{Plugin: driver, Path: os.DevNull}) {
+		if !p.ForSwarm() || !f.lacksSocket(p) {
 			continue
 		}
 		name := f.pluginName(p)
@@ -31,14 +31,36 @@ func checkSwarmSocket(f Facts) (list []health.Finding) {
 		if len(f.SwarmTasks) > 0 { // Only a manager lists tasks.
 			finding.Follows += "; connection draining needs the socket on a manager, or updates lose requests on all nodes"
 		}
-		list = append(list, finding.Doing("%s; or %s", safer, f.grantSwarmSocket(p)))
+		list = append(list, finding.Doing("%s; or %s", safer, f.grantSocket(p)))
 	}
 	return list
 }
 
-// grantSwarmSocket returns the advice to give a swarm's plugin Docker's socket. Unlike weft install, weft set needs no
+// checkNameSocket finds a plugin without Docker's socket on a network whose other hosts advertise aliases, and so have it.
+func checkNameSocket(f Facts) (list []health.Finding) {
+	for _, p := range f.Plugins {
+		usesAliases := func(n status.Network) bool {
+			return n.SharesNames() && slices.ContainsFunc(p.Members[n.ID], matrix.Member.AdvertisesAliases)
+		}
+		if !f.lacksSocket(p) || !slices.ContainsFunc(p.Networks, usesAliases) {
+			continue
+		}
+		finding := health.SocketMissing.Of("plugin "+f.pluginName(p), "other hosts of the cluster have it")
+		finding.Follows = "other hosts do not find this host's containers by their aliases and Compose's service names"
+		list = append(list, finding.Doing("use the containers' own names; or %s", f.grantSocket(p)))
+	}
+	return list
+}
+
+// lacksSocket reports whether a managed plugin runs without Docker's socket.
+func (f Facts) lacksSocket(p Plugin) bool {
+	driver, _ := DriverOf(p, f.Drivers)
+	return slices.Contains(f.Mounts, Mount{Plugin: driver, Path: os.DevNull})
+}
+
+// grantSocket returns the advice to give a plugin Docker's socket. Unlike weft install, weft set needs no
 // bundle, and accepts a plugin of any name.
-func (f Facts) grantSwarmSocket(p Plugin) string {
+func (f Facts) grantSocket(p Plugin) string {
 	socket := cmp.Or(f.Client.Socket, f.defaultSocket())
 	return health.GrantSocket + steps.Line("weft", "set", "engine.source="+socket, "--plugin", f.pluginName(p))
 }

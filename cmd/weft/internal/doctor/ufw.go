@@ -65,8 +65,8 @@ func checkUFW(f Facts) (list []health.Finding) {
 func (f Facts) ufwFinding(n status.Network, rules policy.Policy, bypass, others []publishedPort) health.Finding {
 	names := portNames(bypass)
 	x := health.UFWBypassed.Of("network "+terminal.Short(n.ID), "%s", clipList(names)).About(n.ID)
-	hasGateway := n.Options["egress"] != "" // the status has this option only if egress goes through a gateway container
-	if n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan || hasGateway || n.Options["publish"] == "all" || n.Options["enable_icc"] == "false" {
+	onParent := n.Mode == record.ModeMacvlan || n.Mode == record.ModeIPvlan
+	if onParent || n.HasEgressGateway() || n.Options["publish"] == "all" || n.Options["enable_icc"] == "false" {
 		return x.Doing("this network can have no policy: publish on 127.0.0.1, or on a network that can")
 	}
 	if n.Options["fastpath"] == "true" {

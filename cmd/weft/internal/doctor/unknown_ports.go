@@ -106,9 +106,8 @@ func (f Facts) engineEgressAdvice(c engine.Container) string {
 func (f Facts) takesEngineEgress(own status.Network) bool {
 	n, _ := f.weftNetwork(own.ID)
 	needsDriver := func(option string) bool { return own.Options[option] != "" || n.Options[option] != "" }
-	hasGateway := strings.Contains(own.Options["egress"], ":")
 	hasPolicy := own.Options["policy"] != ""
-	return own.Mode == record.ModeBridge && !hasGateway && !hasPolicy && !slices.ContainsFunc(driverEgressOptions, needsDriver)
+	return own.Mode == record.ModeBridge && !own.HasEgressGateway() && !hasPolicy && !slices.ContainsFunc(driverEgressOptions, needsDriver)
 }
 
 // driverEgressOptions conflict with egress=engine on a bridge network.

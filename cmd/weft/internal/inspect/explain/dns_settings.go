@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
-	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 )
 
@@ -23,9 +22,4 @@ func ReadDNSSettings(c engine.Container) DNSSettings {
 
 func hasOnlyEmbeddedDNS(config stubresolver.Config) bool {
 	return slices.Equal(config.Servers, []netip.Addr{embeddedDNS})
-}
-
-// LimitsEgress reports whether a network has egress_allow or an egress gateway.
-func LimitsEgress(n status.Network) bool {
-	return n.Options["egress"] != "" || n.Options["egress_allow"] != ""
 }

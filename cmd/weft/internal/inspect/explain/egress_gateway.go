@@ -28,7 +28,7 @@ func (f *Facts) gatewayOption() (from engine.Endpoint, option string) {
 func (f *Facts) hasGateway() bool {
 	return slices.ContainsFunc(f.From.Endpoints, func(e engine.Endpoint) bool {
 		n, _ := f.network(e.Network)
-		return n.Options["egress"] != "" && !slices.ContainsFunc(f.Endpoints, func(x status.Endpoint) bool { return x.ID == e.ID && x.EgressGateway })
+		return n.HasEgressGateway() && !slices.ContainsFunc(f.Endpoints, func(x status.Endpoint) bool { return x.ID == e.ID && x.EgressGateway })
 	})
 }
 
@@ -44,7 +44,7 @@ func (w *pathCheck) closedByGateway(code health.Code) (c cause, ok bool) {
 	c = cause{code, from.NetworkName, fmt.Sprintf("network %s leaves only through a container, and ", from.NetworkName), ""}
 	hasDefaultRoute := a.Is4() && from.Gateway4 != "" // With DNS_DEFAULT_ROUTE, private addresses go to the gateway too.
 	switch {
-	case n.Options["egress"] == "":
+	case !n.HasEgressGateway():
 		return c, false
 	case w.To.Kind == ThisHost:
 		c.why += "this host is closed to it"

@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
+	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/remedy"
 )
 
@@ -18,8 +18,8 @@ func MissingGatewayAdvice(e *engine.Engine, n status.Network, stopped map[string
 	if gateway := StoppedGateway(e, n, stopped); gateway != "" {
 		return "docker start " + gateway
 	}
-	name, byName := strings.CutPrefix(n.Options["egress"], "container:")
-	if !byName {
+	name := n.EgressGateway().Container
+	if name == "" {
 		return n.EgressGatewayRemedy()
 	}
 	at := slices.IndexFunc(e.Containers, func(c engine.Container) bool { return c.Name == name })
@@ -34,12 +34,10 @@ func MissingGatewayAdvice(e *engine.Engine, n status.Network, stopped map[string
 
 // StoppedGateway returns the name of a stopped container that is a network's egress gateway when it runs, or "".
 func StoppedGateway(e *engine.Engine, n status.Network, stopped map[string]engine.Container) string {
-	kind, name, _ := strings.Cut(n.Options["egress"], ":")
 	for _, listed := range e.Containers {
 		c := stopped[listed.ID]
 		isGateway := func(e engine.Endpoint) bool {
-			inGroup := slices.Contains(strings.Split(e.DriverOpts["group"], ","), name)
-			return e.Network == n.ID && (kind == "group" && inGroup || kind == "container" && c.Name == name)
+			return e.Network == n.ID && n.EgressGateway().Selects(c.Name, input.List(e.DriverOpts["group"]))
 		}
 		if !c.State.Running && !remedy.IsTask(c.Name) && slices.ContainsFunc(c.Endpoints, isGateway) {
 			return c.Name

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/stubresolver"
 	"github.com/weftnet/weft/driver/status"
@@ -130,7 +131,10 @@ func (l *lookup) settingsCause() cause {
 	case l.hasOption("egress_allow") && len(l.servers) > 0:
 		c.do = "weft status refused; if the name leads to a private address, egress_allow must list that too" + l.aliasHint()
 	case l.queriesWeft():
-		c.do = "check the name, and the servers in the host's /etc/resolv.conf, which weft asks for other names; weft logs" + l.aliasHint()
+		c.do = "check the name, and the servers in the host's /etc/resolv.conf, which weft asks for other names; weft logs"
+		if hint := l.aliasHint(); hint != "" {
+			c.do = strings.TrimPrefix(hint, "; ") + "; or " + c.do
+		}
 	case len(l.weftServers()) > 0 && (l.Status == stubresolver.NotFound || l.advertised):
 		c.do = fmt.Sprintf("run %s with --dns %s (Compose: dns)", sender, l.weftServers()[0])
 	case len(l.networks) > 0 && len(l.networks) == len(l.sender.Endpoints) && !external:

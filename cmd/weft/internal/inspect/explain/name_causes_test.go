@@ -111,9 +111,9 @@ func TestUnforwardedDNSQueryGetsAdviceOnResolvConf(t *testing.T) {
 }
 
 func TestUnforwardedDNSQueryWithLimitedEgressGetsAdviceOnDefaultRoute(t *testing.T) {
-	for _, option := range []string{"egress", "egress_allow"} {
+	for option, value := range map[string]string{"egress": "group:vpn", "egress_allow": "example.com"} {
 		l := failedLookup()
-		l.networks = []status.Network{{Options: map[string]string{option: "set"}}}
+		l.networks = []status.Network{{Options: map[string]string{option: value}}}
 		l.withheldFrom = netip.MustParseAddr("192.0.2.53")
 		c := l.serverCause(t.Context(), Sources{})
 		if !strings.HasSuffix(c.do, "weft set DNS_DEFAULT_ROUTE=true; once that is set: docker restart a") {

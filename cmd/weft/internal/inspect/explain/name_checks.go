@@ -60,7 +60,7 @@ func askName(ctx context.Context, src Sources, q Question) (Answer, error) {
 	// Many DNS servers fail on a name without a dot, which is more likely a misspelled container.
 	serverFails := l.Status != stubresolver.NotFound && (strings.Contains(q.To, ".") || l.queriesWeft())
 	if !serverFails && !l.advertised {
-		_, _, err := resolveReceiver(ctx, src.Engine, q, l.hasOption("egress"))
+		_, _, err := resolveReceiver(ctx, src.Engine, q, slices.ContainsFunc(l.networks, status.Network.HasEgressGateway))
 		if err != nil {
 			return Answer{}, QuestionError{l.withDNSHint(src, err)}
 		}
@@ -130,10 +130,14 @@ func (src Sources) refusesName(q Question) bool {
 // mayNameContainer reports whether a name is CONTAINER.NETWORK on the network of one of the endpoints, or may be in
 // that network's option names.
 func (src Sources) mayNameContainer(name string, endpoints []engine.Endpoint) bool {
-	name = strings.TrimSuffix(name, ".internal")
-	qualifies := func(e engine.Endpoint) bool { return strings.HasSuffix(name, "."+strings.ToLower(e.NetworkName)) }
 	hasNames := func(n status.Network) bool { return n.Options["names"] != "" }
-	return slices.ContainsFunc(endpoints, qualifies) || slices.ContainsFunc(src.networksOf(endpoints), hasNames)
+	return endsInNetwork(name, endpoints) || slices.ContainsFunc(src.networksOf(endpoints), hasNames)
+}
+
+// endsInNetwork reports whether a name is NAME.NETWORK, with the network of one of the endpoints.
+func endsInNetwork(name string, endpoints []engine.Endpoint) bool {
+	name = strings.TrimSuffix(name, ".internal")
+	return slices.ContainsFunc(endpoints, func(e engine.Endpoint) bool { return strings.HasSuffix(name, "."+strings.ToLower(e.NetworkName)) })
 }
 
 // unprobed returns the answer for a name that led to no probe.

@@ -135,7 +135,7 @@ func (src Sources) lacksResolver(config stubresolver.Config, endpoints []engine.
 // hasDirectEgress reports whether an endpoint's network leads outside, without an egress gateway or allowlist.
 func (src Sources) hasDirectEgress(e engine.Endpoint) bool {
 	for _, n := range src.networksOf([]engine.Endpoint{e}) {
-		if n.Egress == record.EgressNone || LimitsEgress(n) {
+		if n.Egress == record.EgressNone || n.LimitsEgress() {
 			return false
 		}
 	}
@@ -184,7 +184,9 @@ func (l *lookup) queriesEgressProxy() bool {
 }
 
 // hasLimitedEgress reports whether one of the sender's networks has egress_allow or an egress gateway.
-func (l *lookup) hasLimitedEgress() bool { return slices.ContainsFunc(l.networks, LimitsEgress) }
+func (l *lookup) hasLimitedEgress() bool {
+	return slices.ContainsFunc(l.networks, status.Network.LimitsEgress)
+}
 
 // hasOption reports whether one of the sender's networks has an option.
 func (l *lookup) hasOption(name string) bool {

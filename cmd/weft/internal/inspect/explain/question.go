@@ -111,11 +111,15 @@ func resolveSide(e *engine.Engine, word string) (Side, *engine.Container, error)
 			found = append(found, &e.Containers[i])
 		}
 	}
+	var names []string
+	for _, c := range found {
+		names = append(names, c.Name)
+	}
 	switch {
 	case len(found) > 1 && err == nil:
-		return Side{}, nil, fmt.Errorf("%s: containers %s and %s have this address; write a name", word, found[0].Name, found[1].Name)
+		return Side{}, nil, fmt.Errorf("%s: containers %s have this address; write a name", word, strings.Join(names, " and "))
 	case len(found) > 1:
-		return Side{}, nil, fmt.Errorf("%s: stands for %s and %s; write the container's name", word, found[0].Name, found[1].Name)
+		return Side{}, nil, fmt.Errorf("%s: stands for %s; write the container's name", word, strings.Join(names, " and "))
 	case len(found) == 1:
 		side := containerSide(e, found[0])
 		side.Named, side.Addr = err != nil, addr

@@ -3,6 +3,7 @@ package explain
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -121,13 +122,41 @@ func (src Sources) duplicateNameNote(q Question) string {
 	return fmt.Sprintf("%s runs %s, and %s; if that is not meant, stop all but one", q.To, strings.Join(places, " and "), effect)
 }
 
-// aliasHint returns a clause about the names of other hosts that weft's DNS may lack, or "" if it serves none.
+// aliasHint returns clauses that say why weft's DNS lacks a container's name, or "" if it serves no names of other hosts.
 func (l *lookup) aliasHint() string {
-	if !slices.ContainsFunc(l.networks, func(n status.Network) bool { return n.Mode == record.ModeOverlay && n.Options["dns"] == "true" }) {
+	if l.advertised || !slices.ContainsFunc(l.networks, status.Network.SharesNames) {
 		return ""
 	}
-	return "; `weft cluster ps` lists the containers of other hosts; their aliases, Compose's service names and NAME.NETWORK " +
-		"need Docker's socket; on each host, run weft install --docker-socket, " + remedy.SocketRisk
+	hint := fmt.Sprintf("; no host runs a container that is known as %s; `weft cluster ps` lists those that run", l.name)
+	const grant = ", run weft install --docker-socket, " + remedy.SocketRisk
+	if endsInNetwork(dnsName(l.name), l.sender.Endpoints) {
+		return hint + "; NAME.NETWORK needs Docker's socket; on each host" + grant
+	}
+	if strings.Contains(l.name, ".") { // It is more likely a site.
+		return ""
+	}
+	if hosts := l.hostsWithoutAliases(); len(hosts) > 0 {
+		return hint + "; aliases and Compose's service names need Docker's socket, and some hosts show none; on " + strings.Join(hosts, " and ") + grant
+	}
+	return hint
+}
+
+// hostsWithoutAliases returns the other hosts that run containers on the sender's networks, and advertise no alias.
+func (l *lookup) hostsWithoutAliases() (hosts []string) {
+	hasAliases := map[string]bool{}
+	for _, n := range l.networks {
+		for _, m := range l.facts.policyOf(n).Members {
+			if n.SharesNames() && m.Host != "" && !m.IsHost {
+				hasAliases[m.Host] = hasAliases[m.Host] || m.AdvertisesAliases()
+			}
+		}
+	}
+	for _, host := range slices.Sorted(maps.Keys(hasAliases)) {
+		if !hasAliases[host] {
+			hosts = append(hosts, terminal.Word(host))
+		}
+	}
+	return hosts
 }
 
 // overlayHint returns a clause about the sender's first overlay network without weft's DNS, or "" if it has none.

@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"fmt"
 	"net/netip"
 	"strings"
 	"testing"
@@ -50,6 +51,38 @@ func TestRemoteNameLeadsToAddressAndNamesItsHosts(t *testing.T) {
 		}
 		if note := src.duplicateNameNote(q); !strings.Contains(note, c.note) || c.note == "" && note != "" {
 			t.Errorf("%s: note %q, want %q", name, note, c.note)
+		}
+	}
+}
+
+func TestAmbiguousNameListsAllReplicas(t *testing.T) {
+	e := &engine.Engine{Containers: []engine.Container{{Name: "db-1", Service: "db"}, {Name: "db-2", Service: "db"}, {Name: "db-3", Service: "db"}}}
+	_, _, err := resolveSide(e, "db")
+	wantText(t, fmt.Sprint(err), "stands for db-1 and db-2 and db-3;")
+}
+
+func TestUnknownNameIsBlamedOnSocketOnlyOfHostsWithoutAliases(t *testing.T) {
+	withAlias := matrix.Member{Host: "host2", Names: []string{"shop-web-1", "web"}}
+	plain := func(host string) matrix.Member { return matrix.Member{Host: host, Names: []string{"cache"}} }
+	for name, c := range map[string]struct {
+		to      string
+		members []matrix.Member
+		advice  string
+	}{
+		"no other container":    {"db", []matrix.Member{plain("")}, ""},
+		"all hosts have it":     {"db", []matrix.Member{plain("host2"), withAlias}, ""},
+		"one host may lack it":  {"db", []matrix.Member{withAlias, plain("host3"), plain("host3")}, "; on host3, run weft install --docker-socket"},
+		"the network is a part": {"db.blue", []matrix.Member{withAlias}, "; on each host, run weft install --docker-socket"},
+	} {
+		l := lookup{
+			name: c.to, sender: &engine.Container{Endpoints: []engine.Endpoint{{NetworkName: "blue"}}},
+			networks: []status.Network{{ID: "n1", Mode: "overlay", Options: map[string]string{"dns": "true"}}},
+		}
+		l.facts.policies = []matrix.Network{{ID: "n1", Members: c.members}}
+		hint := l.aliasHint()
+		if !strings.Contains(hint, "no host runs a container that is known as "+c.to) ||
+			!strings.Contains(hint, c.advice) || c.advice == "" && strings.Contains(hint, "socket") {
+			t.Errorf("%s: %s", name, hint)
 		}
 	}
 }

@@ -47,7 +47,8 @@ func TestAmbiguousServiceNameBecomesNoAlias(t *testing.T) {
 
 func TestAdviceIsWordedSoThatItCanBeAdaptedToTheService(t *testing.T) {
 	f := factsWithDriver("weft")
-	l := lookup{facts: f, networks: []status.Network{{Mode: "overlay", Options: map[string]string{"dns": "true"}}}}
+	l := lookup{name: "db.blue", sender: &engine.Container{Endpoints: []engine.Endpoint{{NetworkName: "blue"}}}, facts: f}
+	l.networks = []status.Network{{Mode: "overlay", Options: map[string]string{"dns": "true"}}}
 	for advice, want := range map[string]string{
 		(&pathCheck{Facts: &f}).guardRemedy(): ", set FORWARD_GUARD=off in /etc/default/weft",
 		l.aliasHint():                         "on each host, use the managed plugin",

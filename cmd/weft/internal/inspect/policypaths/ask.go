@@ -200,7 +200,7 @@ func (x query) outThrough(c Container, l Link) matrix.Answer {
 	return x.ask(l.ID, x.To)
 }
 
-func (l Link) isBehindGateway() bool { return l.Status.Options["egress"] != "" && !l.Own.EgressGateway }
+func (l Link) isBehindGateway() bool { return l.Status.HasEgressGateway() && !l.Own.EgressGateway }
 
 // hasRoutes reports whether the link gives the container routes besides a default route.
 func (l Link) hasRoutes() bool {

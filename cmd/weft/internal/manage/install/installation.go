@@ -39,7 +39,7 @@ func (in Installation) Run(ctx context.Context, first []steps.Step) (changed boo
 	if in.Settings.Values, err = in.withMissedEngineSettings(ctx, plugin); err != nil {
 		return false, err
 	}
-	if in.Bundle != "" && (!hasBundleFiles(plugin.Dir, in.Bundle) || upgrade.Unfinished(plugin)) {
+	if in.Bundle != "" && (!hasBundleFiles(plugin.Dir, in.Bundle) || upgrade.Unfinished(plugin.Dir)) {
 		return true, in.upgrade(ctx, plugin, first)
 	}
 	if damage := pluginfiles.Check(plugin.Dir); damage != nil && exists(plugin.Dir) {

@@ -107,7 +107,7 @@ func TestDamagedVersionIsNeitherSavedNorRestored(t *testing.T) {
 	}
 	bundle := newBundle(t, string(plugin.Config), amd64[:len(amd64)-len(machine)]+machine)
 	err = Run(t.Context(), plugin, bundle, func(context.Context) error { return os.ErrDeadlineExceeded }, func(string) {})
-	if !strings.Contains(fmt.Sprint(err), "the earlier version was damaged") || Unfinished(plugin) {
-		t.Errorf("%v; a version is saved: %v", err, Unfinished(plugin))
+	if !strings.Contains(fmt.Sprint(err), "the earlier version was damaged") || Unfinished(plugin.Dir) {
+		t.Errorf("%v; a version is saved: %v", err, Unfinished(plugin.Dir))
 	}
 }

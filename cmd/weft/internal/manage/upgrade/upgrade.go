@@ -203,8 +203,8 @@ func earlierVersion(ctx context.Context, plugin *engine.Managed, works func(cont
 	return im, false, nil
 }
 
-// Unfinished reports whether the plugin's last upgrade was killed before any version served.
-func Unfinished(plugin *engine.Managed) bool {
-	_, err := os.Stat(filepath.Join(plugin.Dir, savedFile))
+// Unfinished reports whether the last upgrade of the plugin in a directory was killed before any version served.
+func Unfinished(pluginDir string) bool {
+	_, err := os.Stat(filepath.Join(pluginDir, savedFile))
 	return err == nil
 }

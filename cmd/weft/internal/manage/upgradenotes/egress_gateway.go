@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/weftnet/weft/driver/policy"
 	"github.com/weftnet/weft/driver/record"
@@ -18,7 +17,9 @@ import (
 // and with older engines their groups.
 func (f *Facts) readGatewayMembers(ctx context.Context) error {
 	for _, c := range f.Engine.Containers {
-		isMember := func(n engine.Network) bool { return f.gatewayOf(n).Set() && c.AttachedTo(n.Name) }
+		isMember := func(n engine.Network) bool {
+			return f.pluginNetwork(n.ID).HasEgressGateway() && c.AttachedTo(n.Name)
+		}
 		if !slices.ContainsFunc(f.Networks, isMember) {
 			continue
 		}
@@ -34,19 +35,10 @@ func (f *Facts) readGatewayMembers(ctx context.Context) error {
 	return nil
 }
 
-// gatewayOf returns the egress gateway of a network, or the zero value.
-func (f Facts) gatewayOf(n engine.Network) record.Via {
-	kind, name, _ := strings.Cut(f.pluginNetwork(n.ID).Options["egress"], ":")
-	if kind == "container" {
-		return record.Via{Container: name}
-	}
-	return record.Via{Group: name}
-}
-
 // gatewayNetworkOf returns the network whose egress gateway a container is behind, or would be at its next start.
 func (f Facts) gatewayNetworkOf(c engine.Container) (n engine.Network, found bool) {
 	for _, n := range f.Networks {
-		gateway := f.gatewayOf(n)
+		gateway := f.pluginNetwork(n.ID).EgressGateway()
 		groups, _ := policy.ParseGroups(c.Endpoint(n.Name).DriverOpts["group"]) // An absent option yields no groups.
 		if gateway.Set() && c.AttachedTo(n.Name) && !gateway.Selects(c.Name, groups) {
 			return n, true
@@ -75,7 +67,7 @@ func findFurtherNetworksBehindGateways(f Facts) (notes []string) {
 		hasDefaultRoute := false
 		for _, further := range f.Engine.Networks {
 			n := f.pluginNetwork(further.ID)
-			if !c.AttachedTo(further.Name) || further.Internal || n.Egress == record.EgressNone || n.Options["egress"] != "" {
+			if !c.AttachedTo(further.Name) || further.Internal || n.Egress == record.EgressNone || n.HasEgressGateway() {
 				continue
 			}
 			notes = append(notes, about+", and "+furtherNetworkNote(c, further.Name, n))

@@ -176,7 +176,7 @@ func clusterKinds() map[Code]Kind {
 			Do:      UseDNSRR + "SERVICE" + DNSRRCaution + "; or " + grantSwarmSocket,
 		},
 		SocketMissing: {
-			Severity: Note, Title: "the swarm's plugin lacks Docker's socket",
+			Severity: Note, Title: "the plugin lacks Docker's socket",
 			Follows: "services need --endpoint-mode dnsrr, or their tasks on this node get no connections to their name",
 			Do:      "create services with --endpoint-mode dnsrr; or " + grantSwarmSocket,
 		},

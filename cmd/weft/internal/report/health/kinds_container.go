@@ -12,6 +12,7 @@ const (
 	SenderRefused         Code = "sender-refused"
 	MisreadOption         Code = "misread-option"
 	IPAMOptionsIgnored    Code = "ipam-options-ignored"
+	AllowUnmatched        Code = "allow-unmatched"
 	DenyUnmatched         Code = "deny-unmatched"
 	EgressGatewayMissing  Code = "way-out-missing"
 	GroupMissing          Code = "group-missing"
@@ -92,6 +93,11 @@ func containerKinds() map[Code]Kind {
 			Severity: Warning, Title: "a network has IPAM options, but Docker's own IPAM",
 			Follows: "the options have no effect",
 			Do:      "create the network again with --ipam-driver weft:latest",
+		},
+		AllowUnmatched: {
+			Severity: Note, Title: "an allow rule names a group that no container has",
+			Follows: "the rule allows nothing for that group",
+			Do:      "unless its containers are merely stopped, correct the group's name, or give containers the endpoint option group=",
 		},
 		DenyUnmatched: {
 			Severity: Warning, Title: "a deny rule names a group that no container has",

@@ -130,7 +130,7 @@ func egressGatewayMissing(n status.Network) health.Finding {
 	who := strings.NewReplacer("group:", "container of group ", "container:", "container ").Replace(n.Options["egress"])
 	f := health.EgressGatewayMissing.Of("network "+Title(n), "no %s runs, so outbound traffic is blocked", who).About(n.ID)
 	f.Do = n.EgressGatewayRemedy()
-	if strings.HasPrefix(n.Options["egress"], "container:") {
+	if n.EgressGateway().Container != "" {
 		f.Do += "; if it was renamed: weft doctor"
 	}
 	return f
