@@ -2,7 +2,9 @@ package overlay
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -45,33 +47,62 @@ func (p *pipeEnd) send(link string, payload []byte) {
 	}
 }
 
+// newPipe returns two hosts that share the networks 42 and 43, and a path with the MTU 1428.
+func newPipe(t *testing.T) (here, there *pipeEnd) {
+	t.Helper()
+	ends := []*pipeEnd{{fakeHost: newFakeHost(t), mtu: 1428}, {fakeHost: newFakeHost(t), mtu: 1428}}
+	for i, x := range ends {
+		x.peer, x.under.Addr = ends[1-i], vtep(i)
+		x.c.c.Host, x.c.c.Name, x.c.c.Network, x.c.table = id(i), id(i), x, cluster.NewTable(id(i), time.Minute)
+		x.c.tunnels = x.c.newMonitor(paths.Beat)
+		for vni, mtu := range map[uint32]int{42: 0, 43: 1440} {
+			n := testNetwork(vni)
+			n.Options.MTU = mtu
+			if err := x.c.Admit(t.Context(), &n); err != nil {
+				t.Fatal(err)
+			}
+			x.c.Publish(n, nil)
+		}
+	}
+	for _, x := range ends {
+		x.c.table.Heard(x.peer.c.c.Host, x.peer.c.c.Name)
+		for _, p := range x.peer.c.table.Own() {
+			if _, err := x.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	return ends[0], ends[1]
+}
+
+func TestTunnelProbeTellsThePresentState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, remote := newPipe(t)
+		for _, x := range []*pipeEnd{b, remote} {
+			go func() { _ = x.c.tunnels.RunHeartbeats(t.Context()) }() // RunHeartbeats only returns nil
+			time.Sleep(paths.Beat / 2)
+		}
+		time.Sleep(time.Second)
+		probe := func() cluster.TunnelProbe { return b.c.ProbeTunnel(t.Context(), 43, remote.c.c.Host) }
+		if got := probe(); got.Lost() {
+			t.Errorf("before the other host's first heartbeat: %+v, want no result", got)
+		}
+		time.Sleep(2 * paths.Beat)
+		if got := probe(); !got.Answered {
+			t.Errorf("a working tunnel: %+v", got)
+		}
+		b.mtu = -1
+		if got := probe(); !got.Lost() || !strings.HasPrefix(got.Remedy, fmt.Sprintf("open UDP port %d ", got.Port)) || got.Port == 0 {
+			t.Errorf("a blocked tunnel: %+v", got)
+		}
+	})
+}
+
 // Networks get the path MTU, and new networks get it at once. A network with mtu= keeps its MTU, and the status reports
 // that it does not fit.
 func TestNetworksAdoptPathMTUUnlessConfigured(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ends := []*pipeEnd{{fakeHost: newFakeHost(t), mtu: 1428}, {fakeHost: newFakeHost(t), mtu: 1428}}
-		for i, x := range ends {
-			x.peer, x.under.Addr = ends[1-i], vtep(i)
-			x.c.c.Host, x.c.c.Name, x.c.c.Network, x.c.table = id(i), id(i), x, cluster.NewTable(id(i), time.Minute)
-			x.c.tunnels = x.c.newMonitor(paths.Beat)
-			for vni, mtu := range map[uint32]int{42: 0, 43: 1440} {
-				n := testNetwork(vni)
-				n.Options.MTU = mtu
-				if err := x.c.Admit(t.Context(), &n); err != nil {
-					t.Fatal(err)
-				}
-				x.c.Publish(n, nil)
-			}
-		}
-		for _, x := range ends {
-			x.c.table.Heard(x.peer.c.c.Host, x.peer.c.c.Name)
-			for _, p := range x.peer.c.table.Own() {
-				if _, err := x.c.table.Merge(cluster.Report{Advertisement: p}); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}
-		b, remote := ends[0], ends[1]
+		b, remote := newPipe(t)
 		stop := b.run()
 		// The remote host only exchanges heartbeats and replies to probes, so that it does not lower the MTU first.
 		go func() { _ = remote.c.tunnels.RunHeartbeats(t.Context()) }() // RunHeartbeats only returns nil

@@ -1,9 +1,11 @@
 package overlay
 
 import (
+	"context"
 	"time"
 
 	"github.com/weftnet/weft/driver/record"
+	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/overlay/internal/tunnelmon"
 )
@@ -22,6 +24,25 @@ func (c *Cluster) newMonitor(interval time.Duration) *tunnelmon.Monitor {
 		Log:      c.c.Log,
 		LogLimit: &c.logLimit,
 	})
+}
+
+// ProbeTunnel sends one probe through a network's tunnel to the host with an ID.
+func (c *Cluster) ProbeTunnel(ctx context.Context, vni uint32, host string) cluster.TunnelProbe {
+	n, ok := c.networkRecords()[vni]
+	if !ok {
+		return cluster.TunnelProbe{}
+	}
+	result := c.tunnels.Probe(ctx, host, n.Options.Encrypted)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	own := c.underlayWarning // As in the status, a fault of this host comes first.
+	if own.Reason == "" && n.Options.Encrypted == "" {
+		own = c.vpnWarning
+	}
+	if result.Lost() && own.Reason != "" {
+		result.Reason, result.Remedy, result.Port = own.Reason, own.Remedy, 0
+	}
+	return result
 }
 
 // networkRecords returns the records of this host's overlay networks, by VNI.

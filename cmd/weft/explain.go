@@ -13,6 +13,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/policy/connections"
 	"github.com/weftnet/weft/internal/admin"
+	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -122,6 +123,7 @@ func (p program) explainSources(ctx context.Context, find func() ([]string, erro
 		return src, err
 	}
 	src.Announce = func(ctx context.Context, probe connections.Probe) func() { return announceProbe(ctx, sockets, probe) }
+	src.ProbeTunnel = tunnelProber(sockets...)
 	for _, s := range sockets {
 		doc, aerr := p.fetchRecoveredStatus(ctx, s)
 		err = errors.Join(err, aerr)
@@ -135,6 +137,20 @@ func (p program) explainSources(ctx context.Context, find func() ([]string, erro
 		src.Plugin = err.Error()
 	}
 	return src, nil
+}
+
+// tunnelProber probes a tunnel with the first plugin that has it. A plugin that is too old for that yields no result.
+func tunnelProber(sockets ...string) explain.TunnelProber {
+	return func(ctx context.Context, vni uint32, host string) cluster.TunnelProbe {
+		for _, socket := range sockets {
+			var result cluster.TunnelProbe
+			err := admin.Post(ctx, socket, admin.PathProbeTunnel, daemon.TunnelRequest{VNI: vni, Host: host}, &result)
+			if err == nil && result.Sent {
+				return result
+			}
+		}
+		return cluster.TunnelProbe{}
+	}
 }
 
 // announceProbe tells the plugins that a probe begins, and returns the function that tells them of its end. A plugin that

@@ -393,6 +393,7 @@ func (x *testHost) checkPingLayers() {
 	}
 	x.Sh("host", "ip link add vx0 type vxlan id 5 dstport 4793; ip link set vx0 up; ip neigh add 10.1.0.77 lladdr 02:00:00:00:00:77 dev "+blueBridge+
 		"; bridge fdb add 02:00:00:00:00:77 dev vx0 dst 192.0.2.9")
+	// Earlier heartbeats make no layer.
 	x.last.Cluster.Peers = []cluster.Peer{{Name: "host2", VTEP: netip.MustParseAddr("192.0.2.9"), Tunnel: &cluster.Tunnel{Received: 9, Answered: 8}}}
 	for _, c := range []struct {
 		query, want string
@@ -401,7 +402,7 @@ func (x *testHost) checkPingLayers() {
 	}{
 		{"client web:80", "bridge host-client 1/1, bridge host-web 1/1, container client-web:80 1/1", 0, longTimeouts},
 		{"client db", "bridge host-client 1/1, bridge host-db 1/1, container client-db 0/1", 1, mixedTimeouts},
-		{"client 10.1.0.77", "underlay host-host2 1/1, tunnel host-host2 8/9, bridge host-client 1/1, container client-10.1.0.77 0/1", 1, mixedTimeouts},
+		{"client 10.1.0.77", "underlay host-host2 1/1, bridge host-client 1/1, container client-10.1.0.77 0/1", 1, mixedTimeouts},
 		{"client old", "weft: old does not run (exited); docker start old\n", 1, longTimeouts},
 	} {
 		x.timeouts = c.timeouts

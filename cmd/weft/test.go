@@ -11,6 +11,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 )
@@ -25,7 +26,7 @@ network allows. Without NETWORK, all are tested. The endpoints are removed after
 
 To try each pair of hosts, run it on all of them at once with --wait: the endpoints then find each other.
 
-The exit code is 0 if everything answers, 1 if not, and 2 if the arguments are wrong.`,
+The exit code is 0 if everything answers that the policy allows, 1 if not, and 2 if the arguments are wrong.`,
 		Example: "  weft test\n  weft test blue --wait 20s",
 	}
 	wait := waitFlag(c.Flags(), 0, "how long to wait for the endpoints of other hosts before pinging, at most 1m")
@@ -53,7 +54,9 @@ The exit code is 0 if everything answers, 1 if not, and 2 if the arguments are w
 				ids, titles = append(ids, n.ID), append(titles, hoststatus.Title(n))
 			}
 		}
-		tried, ok := explain.Try(c.Context(), ask, ids, *wait)
+		policies := func(ctx context.Context) ([]matrix.Network, error) { return fetchPolicies(ctx, socket) }
+		plugin := explain.TrialPlugin{Call: ask, Policies: policies, ProbeTunnel: tunnelProber(socket)}
+		tried, ok := explain.Try(c.Context(), plugin, ids, *wait)
 		if c.Context().Err() != nil {
 			return steps.Interrupted(c.Context())
 		}

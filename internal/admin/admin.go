@@ -45,6 +45,8 @@ const (
 	PathIdentityKeep  = "/v1/identity/keep"
 	// PathSurvey returns what the other hosts advertise for a VNI.
 	PathSurvey = "/v1/cluster/survey"
+	// PathProbeTunnel sends one probe through the tunnel to another host.
+	PathProbeTunnel = "/v1/cluster/probe-tunnel"
 	// PathConnections returns the recorded connections, and starts or ends a recording.
 	PathConnections = "/v1/connections"
 	// PathProbe tells the recording that a command begins or ends a probe.

@@ -65,6 +65,23 @@ type Tunnel struct {
 	MTU int `json:"mtu,omitempty"`
 }
 
+// TunnelProbe is the result of one probe through the tunnel to another host.
+type TunnelProbe struct {
+	// Sent is false if there is no result: the host is unreachable, or does not know of this host's network yet.
+	Sent      bool
+	Answered  bool
+	RoundTrip time.Duration
+	// Here, There and Port describe the tunnel's UDP packets on the underlay. Port is 0 for IPsec, and if this host is
+	// known to send none.
+	Here, There netip.Addr
+	Port        uint16
+	// Reason and Remedy are set if there was no reply.
+	Reason, Remedy string
+}
+
+// Lost reports whether the probe got no reply.
+func (p TunnelProbe) Lost() bool { return p.Sent && !p.Answered }
+
 // Deafness is a transport failure: it says why this host cannot tell which hosts are reachable, and since when.
 type Deafness struct {
 	Since time.Time `json:"since,omitzero"` // when the transport failed; zero while it works

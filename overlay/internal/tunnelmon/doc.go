@@ -14,5 +14,5 @@
 // Locking: a Monitor has one mutex, and calls none of the functions in its [Config] while it holds the mutex.
 //
 // Entry points: [New], [Monitor.RunHeartbeats], [Monitor.RunPathMTU]; [Monitor.Counters], [Monitor.Warnings] and
-// [Monitor.Limit] for the results.
+// [Monitor.Limit] for the results; [Monitor.Probe] for a command that cannot wait for heartbeats.
 package tunnelmon

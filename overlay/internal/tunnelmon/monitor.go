@@ -80,6 +80,7 @@ type tunnelState struct {
 	heard    time.Time // when the host's last heartbeat arrived
 	answered time.Time // when the host last acknowledged this host's heartbeats
 	path     path
+	echoed   chan struct{} // closed and replaced when a probe of [Monitor.Probe] is answered
 }
 
 // update refreshes the list of tunnels from the peers and this host's networks, and returns the VXLAN devices to send
@@ -111,7 +112,7 @@ func (x *Monitor) update(peers []cluster.Peer, nets map[uint32]record.Network, n
 				port, to = 0, p.IPsec.Key.Addr()
 			}
 			if t == nil || t.vtep != p.VTEP || t.port != port {
-				t = &tunnelState{began: now, vtep: p.VTEP, port: port, path: path{replies: make(chan int, maxReplies)}}
+				t = &tunnelState{began: now, vtep: p.VTEP, port: port, echoed: make(chan struct{}), path: path{replies: make(chan int, maxReplies)}}
 				x.hosts[w] = t
 			}
 			t.name, t.vni = p.Name, vni

@@ -76,6 +76,9 @@ func (x *Monitor) handleProbe(link string, payload []byte) (to datapath.TunnelPa
 	t := x.tunnelOf(link, id)
 	switch {
 	case t == nil:
+	case payload[0] == typeProbeReply && size == echoSize:
+		close(t.echoed)
+		t.echoed = make(chan struct{})
 	case payload[0] == typeProbeReply:
 		select {
 		case t.path.replies <- size:

@@ -37,19 +37,24 @@ func (x *Monitor) Warnings(now time.Time) (list []cluster.Warning) {
 			what, since = "its packets do not arrive here", heard
 		}
 		why := fmt.Sprintf("containers' traffic: %s (sent %d, received %d, answered %d)", what, t.Sent, t.Received, t.Answered)
-		open := fmt.Sprintf("UDP port %d", t.port)
-		if w.encryption == record.EncryptIPsec {
-			open = "IP protocol 50 (ESP)"
-		}
-		remedy := fmt.Sprintf("open %s on both hosts, there at %s", open, t.vtep)
-		if w.encryption != record.EncryptWireGuard && reach[w.id].NAT != nil {
-			why, remedy = fmt.Sprintf("VNI %d: %s", t.vni, NATReason), NATRemedy
-		}
+		why, remedy := t.diagnose(why, w.encryption, reach[w.id])
 		tunnel := cmp.Or(string(w.encryption), "none")
 		list = append(list, cluster.Warning{Peer: t.name, ID: w.id, Since: since.UTC(), Reason: why, Remedy: remedy, Tunnel: tunnel})
 	}
 	slices.SortFunc(list, func(a, b cluster.Warning) int { return cmp.Compare(a.Peer, b.Peer) })
 	return list
+}
+
+// diagnose returns the reason and the remedy for a tunnel that passes nothing. symptom is the reason unless NAT is.
+func (t *tunnelState) diagnose(symptom string, encryption record.Encryption, reach cluster.Reach) (reason, remedy string) {
+	if encryption != record.EncryptWireGuard && reach.NAT != nil {
+		return fmt.Sprintf("VNI %d: %s", t.vni, NATReason), NATRemedy
+	}
+	open := fmt.Sprintf("UDP port %d", t.port)
+	if encryption == record.EncryptIPsec {
+		open = "IP protocol 50 (ESP)"
+	}
+	return symptom, fmt.Sprintf("open %s on both hosts, there at %s", open, t.vtep)
 }
 
 func latestOf(a, b time.Time) time.Time {

@@ -181,3 +181,14 @@ func (p *components) survey(ctx context.Context, vni uint32) (any, error) {
 	}
 	return s, nil
 }
+
+// TunnelRequest names the tunnel of a network to the host with an ID.
+type TunnelRequest struct {
+	VNI  uint32
+	Host string
+}
+
+// probeTunnel handles a request of `weft ping`, `weft explain` or `weft test`.
+func (p *components) probeTunnel(ctx context.Context, req TunnelRequest) (any, error) {
+	return p.cluster.ProbeTunnel(ctx, req.VNI, req.Host), nil
+}

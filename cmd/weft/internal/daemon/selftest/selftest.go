@@ -48,10 +48,14 @@ func newID() string {
 	return hex.EncodeToString(id) + record.TrialSuffix
 }
 
+// Gateway is the name of a [Contact] that is no container.
+const Gateway = "gateway"
+
 // Contact is an address that a test endpoint should ping.
 type Contact struct {
-	Name string // "gateway", or the name of the host that has the container
+	Name string // [Gateway], or the name of the host that has the container
 	Addr netip.Addr
+	Host string // the ID of that host, if it is another one
 }
 
 // Trials manages the test endpoints of a plugin.
@@ -221,14 +225,14 @@ func contacts(n status.Network, self string, h hoststatus.Host, reports []cluste
 	list := []Contact{}
 	for _, s := range n.Subnets {
 		if a, err := netip.ParseAddr(s.Gateway); err == nil && n.Egress != "engine" {
-			list = append(list, Contact{"gateway", a})
+			list = append(list, Contact{Name: Gateway, Addr: a})
 		}
 	}
 	apart := n.Options["enable_icc"] == "false" || n.Options["macvlan_mode"] == "private"
 	for _, e := range h.Endpoints {
 		if e.Network == n.ID && e.State == "up" && e.ID != self && !apart {
 			for _, a := range e.Addrs {
-				list = append(list, Contact{"this host", a.Addr()})
+				list = append(list, Contact{Name: "this host", Addr: a.Addr()})
 			}
 			break
 		}
@@ -244,7 +248,7 @@ func contacts(n status.Network, self string, h hoststatus.Host, reports []cluste
 			continue
 		}
 		for _, a := range adv.Endpoints[0].Addrs {
-			list = append(list, Contact{cmp.Or(adv.Name, adv.Host), a})
+			list = append(list, Contact{Name: cmp.Or(adv.Name, adv.Host), Addr: a, Host: adv.Host})
 		}
 	}
 	return list

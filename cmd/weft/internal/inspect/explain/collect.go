@@ -30,6 +30,8 @@ type Sources struct {
 	Timeouts Timeouts
 	// Announce tells the plugins of a probe, so that it makes no rule, and returns the function that ends it. It may be nil.
 	Announce func(context.Context, connections.Probe) (end func())
+	// ProbeTunnel may be nil.
+	ProbeTunnel TunnelProber
 }
 
 // Timeouts override the default time limits. A zero field keeps its default.
@@ -44,6 +46,7 @@ type collector struct {
 	Facts
 	say            func(string)
 	announce       func(context.Context, connections.Probe) (end func())
+	probeTunnel    TunnelProber
 	here, from, to *nettrace.Namespace // to is nil if the receiver is only an address
 	gateway        *nettrace.Namespace // the egress gateway's namespace, or nil if there is no gateway
 }
@@ -75,6 +78,9 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 	if err := send(ctx); err != nil {
 		return c.Facts, err
 	}
+	if c.Outcome == nettrace.Silent {
+		c.checkTunnel(ctx)
+	}
 	c.readGatewayFlows()
 	c.readPublisher(src.Engine)
 	c.readSimilarPort(ctx, src.Engine)
@@ -89,7 +95,7 @@ func newCollector(src Sources, q Question) *collector {
 	c := &collector{say: src.Say, Port: q.Port, UDP: q.UDP, behindPort: q.behindPort, Plugin: src.Plugin, Seen: map[Where][]nettrace.Seen{}}
 	c.lookedUp = q.resolved.IsValid()
 	c.timeouts = src.Timeouts
-	c.announce = src.Announce
+	c.announce, c.probeTunnel = src.Announce, src.ProbeTunnel
 	c.policies = src.Policies
 	c.engineNetworks = src.Engine.Networks
 	for _, h := range src.Hosts {

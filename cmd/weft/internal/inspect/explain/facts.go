@@ -51,6 +51,9 @@ type Facts struct {
 	// clusterWarnings has what the plugins report about other hosts.
 	clusterWarnings []cluster.Warning
 
+	// blockedTunnel is set if probes do not pass the tunnel to the host of one side.
+	blockedTunnel *cause
+
 	// macFilter is set if the LAN drops the frames of the side that is a container.
 	macFilter *cause
 

@@ -47,6 +47,21 @@ func (w *pathCheck) explainDrop(at Where, s nettrace.Seen) {
 	if at == AtHost {
 		do = cmp.Or(w.allowCommand(owner, s), w.withCure(owner, s, do))
 	}
+	in := ""
+	if where != "host" {
+		in = " in " + where
+		do = fmt.Sprintf("nsenter -n -t $(docker inspect -f '{{.State.Pid}}' %s) %s", where, do)
+	}
+	place := placeOf(s)
+	why := fmt.Sprintf("%s is dropped%s by %s, not by weft: %s", what, in, owner, place)
+	if owner == s.Chain || owner == "table "+s.Table {
+		why = fmt.Sprintf("%s is dropped%s by %s, not by weft", what, in, place)
+	}
+	w.block(where, w.withHostFirewallRule(at, s, cause{Filtered, owner, why, do}))
+}
+
+// placeOf names the rule that dropped a packet.
+func placeOf(s nettrace.Seen) string {
 	rule := "a rule in"
 	switch {
 	case s.Rule == 0:
@@ -54,17 +69,7 @@ func (w *pathCheck) explainDrop(at Where, s nettrace.Seen) {
 	case s.Rule > 0:
 		rule = fmt.Sprintf("rule %d of", s.Rule)
 	}
-	in := ""
-	if where != "host" {
-		in = " in " + where
-		do = fmt.Sprintf("nsenter -n -t $(docker inspect -f '{{.State.Pid}}' %s) %s", where, do)
-	}
-	place := fmt.Sprintf("%s chain %s in table %s %s", rule, s.Chain, s.Family, s.Table)
-	why := fmt.Sprintf("%s is dropped%s by %s, not by weft: %s", what, in, owner, place)
-	if owner == s.Chain || owner == "table "+s.Table {
-		why = fmt.Sprintf("%s is dropped%s by %s, not by weft", what, in, place)
-	}
-	w.block(where, w.withHostFirewallRule(at, s, cause{Filtered, owner, why, do}))
+	return fmt.Sprintf("%s chain %s in table %s %s", rule, s.Chain, s.Family, s.Table)
 }
 
 // weftDropCause returns why one of weft's own chains dropped a packet.

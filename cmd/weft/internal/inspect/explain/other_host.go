@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
-	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/policy/matrix"
 	"github.com/weftnet/weft/driver/status"
@@ -15,7 +14,7 @@ import (
 )
 
 // No trace follows a packet to another host of an overlay. But this host knows that host's containers and its policy,
-// and whether heartbeats pass the tunnel.
+// and whether probes pass the tunnel.
 
 // overlayReceiver returns the receiver and the sender's network, if the receiver is a container of that overlay on
 // another host.
@@ -64,18 +63,19 @@ func (w *pathCheck) remotePolicyCause() (c cause, refused bool) {
 	return c, true
 }
 
-// blockedTunnelCause returns the cause if heartbeats do not pass the tunnel to the receiver's host. Each kind of
-// encryption has its own tunnel.
+// blockedTunnelCause returns the cause if probes or heartbeats do not pass the tunnel to the receiver's host. Each kind
+// of encryption has its own tunnel.
 func (w *pathCheck) blockedTunnelCause() (c cause, blocked bool) {
+	if w.blockedTunnel != nil {
+		return *w.blockedTunnel, true
+	}
 	m, n, ok := w.overlayReceiver()
 	if !ok {
 		return c, false
 	}
 	for _, warning := range w.clusterWarnings {
 		if warning.Peer == m.Host && warning.Tunnel == cmp.Or(n.Options["encrypted"], "none") {
-			host := terminal.Word(m.Host)
-			why := fmt.Sprintf("the tunnel to host %s, which has %s, is blocked; %s", host, w.To.Name, warning.Reason)
-			return cause{health.HostRefused, host, why, warning.Remedy}, true
+			return tunnelCause(m.Host, w.To, warning.Reason, warning.Remedy), true
 		}
 	}
 	return c, false

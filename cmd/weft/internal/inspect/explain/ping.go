@@ -9,9 +9,13 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace"
+	"github.com/weftnet/weft/driver/policy"
+	"github.com/weftnet/weft/driver/policy/matrix"
+	"github.com/weftnet/weft/internal/cluster"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/terminal"
@@ -26,6 +30,8 @@ type Layer struct {
 	Answered uint64 `json:"answered"`
 	// Fastest is the lowest round-trip time in nanoseconds, or 0 if it is unknown.
 	Fastest time.Duration `json:"fastest,omitempty"`
+	// Why says why no probe was answered, if a policy refuses them or the tunnel is blocked.
+	Why string `json:"why,omitempty"`
 }
 
 // Ping probes each layer between both sides, the lowest first. The last layer is the end-to-end path that q names.
@@ -53,9 +59,9 @@ func Ping(ctx context.Context, src Sources, q Question, count uint) ([]Layer, er
 			return nil, err
 		}
 		list = append(list, l)
-		if peer.Tunnel != nil { // the tunnel's figures come from the hosts' heartbeats
-			list = append(list, Layer{Name: "tunnel", From: "host", To: peer.Name, Sent: peer.Tunnel.Received, Answered: peer.Tunnel.Answered})
-		}
+	}
+	if l := c.tunnelLayer(ctx, count); l.Sent > 0 {
+		list = append(list, l)
 	}
 	w := &pathCheck{Facts: &c.Facts}
 	for _, s := range []Side{c.From, c.To} {
@@ -71,6 +77,9 @@ func Ping(ctx context.Context, src Sources, q Question, count uint) ([]Layer, er
 		if err != nil {
 			return nil, err
 		}
+		if l.Answered == 0 {
+			l.Why = c.policyRefusal(matrix.Question{From: "host", To: policyWord(s), Proto: policy.ICMP})
+		}
 		list = append(list, l)
 	}
 	last := nettrace.Probe{Proto: "icmp", From: c.From.Addr, To: c.To.Addr, At: c.Port}
@@ -78,7 +87,63 @@ func Ping(ctx context.Context, src Sources, q Question, count uint) ([]Layer, er
 		last.Proto = "tcp"
 	}
 	l, err := c.layer(ctx, "container", c.from, c.From.Name, c.target(), last, count)
+	if l.Answered == 0 {
+		l.Why = c.policyRefusal(c.policyQuestion(c.policyReceiver()))
+	}
 	return append(list, l), err
+}
+
+// tunnelLayer probes the tunnel between both sides. It sends nothing if there is none.
+func (c *collector) tunnelLayer(ctx context.Context, count uint) (l Layer) {
+	t, peer, ok := c.tunnelBetweenSides()
+	if !ok {
+		return l
+	}
+	defer progress.Begin(ctx, "probing the tunnel to %s", peer.Name).End()
+	l = Layer{Name: "tunnel", From: "host", To: peer.Name}
+	var last cluster.TunnelProbe
+	for range count {
+		last = t.probe(ctx)
+		if !last.Sent {
+			break
+		}
+		l.count(last.Answered, last.RoundTrip)
+	}
+	if l.Answered > 0 {
+		return l
+	}
+	if why, do, blocked := t.diagnose(ctx, last); blocked {
+		l.Why = "the tunnel is blocked; " + why + "; " + do
+	}
+	return l
+}
+
+// policyRefusal says which policy of the sides' networks refuses a probe, or returns "".
+func (f *Facts) policyRefusal(question matrix.Question) string {
+	var networks []matrix.Network
+	for _, s := range []Side{f.From, f.To} {
+		e, _ := s.endpoint()
+		if n, known := f.network(e.Network); known && n.Options["policy"] != "" {
+			networks = append(networks, f.policyOf(n))
+		}
+	}
+	verdict, err := matrix.Ask(slices.CompactFunc(networks, func(a, b matrix.Network) bool { return a.ID == b.ID }), question)
+	if err != nil || verdict.Allowed {
+		return ""
+	}
+	return fmt.Sprintf("the policy of network %s refuses the probe (%s)", verdict.Network, verdict.By)
+}
+
+// count adds the result of one probe.
+func (l *Layer) count(answered bool, took time.Duration) {
+	l.Sent++
+	if !answered {
+		return
+	}
+	l.Answered++
+	if l.Fastest == 0 || took < l.Fastest {
+		l.Fastest = took
+	}
 }
 
 // prepare reads the facts without a probe. Both sides must run and have an address.
@@ -123,27 +188,28 @@ func (c *collector) layer(ctx context.Context, name string, at *nettrace.Namespa
 		if err != nil {
 			return l, err
 		}
-		l.Sent++
-		if got != nettrace.Answered {
-			continue
-		}
-		l.Answered++
-		if l.Fastest == 0 || took < l.Fastest {
-			l.Fastest = took
-		}
+		l.count(got == nettrace.Answered, took)
 	}
 	return l, nil
 }
 
-// PrintLayers writes the layers as a table.
+// PrintLayers writes the layers as a table, and then the known causes of losses.
 func PrintLayers(w io.Writer, list []Layer) error {
 	rows := [][]string{{"LAYER", "FROM", "TO", "SENT", "ANSWERED", "FASTEST"}}
+	var causes strings.Builder
 	for _, l := range list {
+		if l.Why != "" {
+			causes.WriteString(terminal.Printable(fmt.Sprintf("%s to %s: %s", l.From, l.To, l.Why)) + "\n")
+		}
 		fastest := "-"
 		if l.Fastest > 0 {
 			fastest = l.Fastest.Round(time.Microsecond).String()
 		}
 		rows = append(rows, []string{l.Name, l.From, l.To, strconv.FormatUint(l.Sent, 10), strconv.FormatUint(l.Answered, 10), fastest})
 	}
-	return terminal.Table(w, rows)
+	if err := terminal.Table(w, rows); err != nil {
+		return err
+	}
+	_, err := io.WriteString(w, causes.String())
+	return err
 }

@@ -93,6 +93,10 @@ func (w *pathCheck) checkArrival() {
 	if w.From.Kind != Address {
 		return
 	}
+	if w.blockedTunnel != nil {
+		w.block("host", *w.blockedTunnel)
+		return
+	}
 	if w.Trace == "" && len(w.Seen[AtHost])+len(w.Seen[AtTo]) == 0 {
 		do := fmt.Sprintf("ask again while %s contacts it; if that is a container on another host, ask there", w.From.Addr)
 		if p, _, ok := w.published(func(_, own uint16) bool { return w.Port == 0 || own == w.Port }); ok {
