@@ -47,6 +47,7 @@ type flow struct {
 	Service string    `json:"service"`
 	Merged  []string  `json:"merged,omitempty"`
 	Allowed bool      `json:"allowed"`
+	Probe   bool      `json:"probe,omitempty"` // set if only weft's own commands have sent these packets
 	By      []string  `json:"by"`
 	Count   uint64    `json:"count"`
 	Last    time.Time `json:"last"`
@@ -57,6 +58,7 @@ type pair struct {
 	from, to string
 	protocol string // "" for all protocols without ports
 	allowed  bool
+	probe    bool
 }
 
 func newRecording(n connections.Network) recording {
@@ -68,7 +70,7 @@ func newRecording(n connections.Network) recording {
 	var pairs []pair // in the order of the list, so that equal lists give equal responses
 	byPair := map[pair][]connections.Connection{}
 	for _, c := range n.Connections {
-		p := pair{from: r.addParty(c.From), to: r.addParty(c.To), allowed: c.Allowed}
+		p := pair{from: r.addParty(c.From), to: r.addParty(c.To), allowed: c.Allowed, probe: c.Probe}
 		if c.Port != 0 {
 			p.protocol = c.Protocol.String()
 		}
@@ -151,7 +153,7 @@ func (p pair) describe(services int) string {
 
 // flow sums up connections of the pair.
 func (p pair) flow(service string, list []connections.Connection) *flow {
-	f := &flow{From: p.from, To: p.to, Service: service, Allowed: p.allowed}
+	f := &flow{From: p.from, To: p.to, Service: service, Allowed: p.allowed, Probe: p.probe}
 	for _, c := range list {
 		f.Clients = append(f.Clients, c.From.Address)
 		f.Servers = append(f.Servers, c.To.Address)
