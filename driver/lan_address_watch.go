@@ -29,7 +29,7 @@ func (d *Driver) watchedContainers() (list []addresswatch.Container) {
 			}
 		}
 		for e, rec := range l.endpoints {
-			c := addresswatch.Container{State: &e.watch, Network: l.rec.ID, Endpoint: rec.ID, Link: l.link, Gateway: l.gateway}
+			c := addresswatch.Container{State: &e.watch, Network: l.rec.ID, Endpoint: rec.ID, Link: l.link}
 			c.Addrs = slices.DeleteFunc(slices.Clone(rec.Addrs), func(a netip.Prefix) bool { return shared[a.Addr()] })
 			c.Own = datapath.Mute{Name: record.HostEnd(rec.ID), MAC: rec.MAC}
 			if l.n.traits.Parent {

@@ -79,6 +79,7 @@ func (d *Driver) announceStartOnLANLocked(ctx context.Context, n *network, e *en
 		list = append(list, x)
 		if x.Urgent {
 			urgent.Addrs = append(urgent.Addrs, a)
+			urgent.Unchecked = x.Unchecked
 		}
 	}
 	urgentSent := len(urgent.Addrs) > 0 && d.announceThroughMacvlanLocked(ctx, n, e, urgent)
@@ -110,6 +111,7 @@ func (d *Driver) noteStartOnLANLocked(n *network, e *endpoint, a netip.Prefix, x
 		when = datapath.AnnounceAtStart
 	}
 	x.Addrs = []netip.Prefix{a}
+	x.Unchecked = d.known.Unfinished(key)
 	x.Urgent = d.pacedLAN.StartingOnLAN(a.Addr(), datapath.Start{EngineSilent: n.rec.Options.EngineSilent, Announce: when})
 	if !n.rec.Options.NoProbe && a == e.rec.Addrs[0] && e.rec.MAC != (datapath.MAC{}) {
 		x.watch = &e.watch

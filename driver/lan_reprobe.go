@@ -52,7 +52,7 @@ func (d *Driver) scheduleReprobeLocked(n *network, e *endpoint) {
 	for _, a := range e.rec.Addrs {
 		unfinished = unfinished || d.known.Unfinished(probe.Key{Link: link, Addr: a.Addr()})
 	}
-	if unfinished {
+	if unfinished && e.rec.MAC != (datapath.MAC{}) {
 		e.watch.StartedUnchecked()
 	}
 	supervise.Wake(d.watchDue)

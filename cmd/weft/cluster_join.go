@@ -98,8 +98,10 @@ host admits those that it has forgotten. With --again, it does only that, and ne
 			p.printFirewallHint(ctx, token)
 			_, _ = fmt.Fprintf(p.out, "Waiting for %s\n", terminal.Printable(token.Peers[0]))
 			defer progress.Begin(ctx, "waiting up to %v for another host", joinTimeout).End()
-			joined, err = join.Await(ctx, socket, token, joinTimeout)
-			if err == nil && current["JOIN"] != given["JOIN"] {
+			// A token that is rolled back must not have cleared the list of forgotten hosts.
+			isUsable := current["JOIN"] == given["JOIN"] || join.CheckHosts(ctx, token) == nil
+			joined, err = join.Await(ctx, socket, token, isUsable, joinTimeout)
+			if err == nil && !isUsable {
 				err = join.CheckHosts(ctx, token)
 			}
 			if err == nil {
@@ -138,7 +140,7 @@ func (p program) joinAgain(ctx context.Context, find func() (string, error)) err
 		return p.adviseFor(socket, err)
 	}
 	waiting := progress.Begin(ctx, "waiting up to %v for another host", joinTimeout)
-	joined, err := join.Await(ctx, socket, overlay.JoinConfig{}, joinTimeout)
+	joined, err := join.Await(ctx, socket, overlay.JoinConfig{}, true, joinTimeout)
 	waiting.End()
 	if err != nil {
 		return err

@@ -16,6 +16,8 @@ type Claim struct {
 	MAC MAC
 	// Host is set for an announcement of weft. It is the MAC address of the link that has sent it.
 	Host MAC
+	// Unchecked is that of the [Announcement].
+	Unchecked bool
 	// Reflected is set if this host has sent the frame.
 	Reflected bool
 }

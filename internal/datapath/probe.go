@@ -76,6 +76,8 @@ type Announcement struct {
 	Link  string // a bridge, or the parent of macvlan or ipvlan networks
 	Addrs []netip.Prefix
 	MAC   MAC // the zero MAC means that of the link
+	// Unchecked tells other hosts that no probe has found the addresses free, so that their copies do not give way.
+	Unchecked bool
 	// Urgent puts the announcement before all other frames. The rate limit must have been told of it in a [Start].
 	Urgent bool
 	// Macvlan, if set, is the container's interface, which must stay on the host during the call. Frames that are sent

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 
 	"github.com/weftnet/weft/internal/datapath"
+	"github.com/weftnet/weft/internal/kernel/lan"
 )
 
 // errObsolete means that an announcement has become wrong while it waited.
@@ -66,7 +67,7 @@ func (k *Kernel) announceOnLAN(ctx context.Context, x datapath.Announcement) err
 			return err
 		}
 	}
-	send := func(index int) error { return k.sendAnnouncements(ctx, index, x, link.MAC) }
+	send := func(index int) error { return k.sendAnnouncements(ctx, index, x, lan.Signature(link.MAC, x.Unchecked)) }
 	if x.Macvlan == "" {
 		return send(link.Index)
 	}

@@ -3,7 +3,6 @@ package addresswatch
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/weftnet/weft/driver/internal/probe"
@@ -13,6 +12,8 @@ import (
 const (
 	// defendInterval is the time after an announcement in which a host answers none. Otherwise two would never end.
 	defendInterval = 5 * time.Second
+	// checkTimes is how many announcements must stay unanswered before a container counts as checked. One may be lost.
+	checkTimes = 3
 	// absenceTime is how long a copy must be silent before the container that gave way returns. It may only be restarting.
 	absenceTime = 15 * time.Second
 )
@@ -37,29 +38,39 @@ func (s *State) hearRequestLocked() bool {
 	}
 	s.announceWhenAsked = false
 	s.announceNow = true
+	s.reachedLAN = true
 	return true
 }
 
 // hearOwnMACLocked notes a frame in the container's name, and reports whether something is due. Without another host's
 // signature, it may be a reflected one, and only makes this host ask. A bridge shows all frames of its own containers.
 // The caller holds c.mu.
-func (w *Watch) hearOwnMACLocked(c Container, host datapath.MAC) bool {
+func (w *Watch) hearOwnMACLocked(c Container, claim datapath.Claim) (isDue bool) {
 	now := w.Now()
-	isSigned := host != datapath.MAC{}
-	if !isSigned && (c.hearsItself || c.Own.Parent == "" || c.hasCopyLocked()) {
+	isSigned := claim.Host != datapath.MAC{}
+	if c.Silent || !isSigned && (c.hearsItself || c.Own.Parent == "" || c.hasCopyLocked()) {
 		return false
 	}
+	if isSigned && !c.hasCopyLocked() {
+		w.logOf(c).Warnf("address %s: the host %s runs a copy of its container; see weft doctor", c.Addrs[0].Addr(), claim.Host)
+		isDue = true
+	}
 	if isSigned {
-		if !c.hasCopyLocked() {
-			w.logOf(c).Warnf("address %s: the host %s runs a copy of its container; see weft doctor", c.Addrs[0].Addr(), host)
-		}
-		c.copyHost = host
+		c.copyHost = claim.Host
 		c.copy.hear(now)
 	}
-	mayAnswer := now.Sub(c.announced) >= defendInterval
-	c.verify = c.verify || isSigned && c.unchecked
-	c.announceNow = c.announceNow || mayAnswer
-	return true
+	if c.gaveWay {
+		return false
+	}
+	if isSigned && c.unchecked && !claim.Unchecked && now.Sub(c.verified) >= defendInterval {
+		c.verify, c.verified = true, now
+		isDue = true
+	}
+	if !c.announceNow && now.Sub(c.announced) >= defendInterval {
+		c.announceNow = true
+		isDue = true
+	}
+	return isDue
 }
 
 // followCopyLocked ends the conflict with a copy that has gone, and returns what is due, if anything.
@@ -74,8 +85,11 @@ func (w *Watch) followCopyLocked(c Container) (send func(context.Context)) {
 			w.logOf(c).Infof("address %s: the copy of its container has gone", c.Addrs[0].Addr())
 			c.announceWhenAsked = true // It may only be unplugged.
 		}
+		if c.isCheckingLocked() {
+			c.unanswered++
+			c.unchecked = c.unanswered < checkTimes
+		}
 		c.copyHost, c.copy = datapath.MAC{}, inquiry{}
-		c.unchecked = c.unchecked && !c.reachedLAN
 	}
 	if c.verify {
 		c.verify = false
@@ -85,25 +99,27 @@ func (w *Watch) followCopyLocked(c Container) (send func(context.Context)) {
 		c.copy.scheduleNext(now)
 		c.announceNow = true
 	}
-	if !c.announceNow {
+	if c.isCheckingLocked() && now.Sub(c.announced) > defendInterval {
+		c.announceNow = true
+	}
+	if !c.announceNow || c.devices[c.Addrs[0].Addr()] != nil { // An announcement would draw the device's traffic.
 		return nil
 	}
-	c.announceNow = false
-	if c.Silent || c.devices[c.Addrs[0].Addr()] != nil { // An announcement would draw the device's traffic.
-		return nil
-	}
-	c.announced = now
-	return func(ctx context.Context) { w.announce(ctx, c) }
+	c.announceNow, c.announced = false, now
+	x := datapath.Announcement{Link: c.Link, Addrs: c.Addrs[:1], MAC: c.Own.MAC, Unchecked: c.unchecked}
+	return func(ctx context.Context) { w.announce(ctx, c, x) }
 }
 
 // announce sends a signed announcement, which a host with a copy answers.
-func (w *Watch) announce(ctx context.Context, c Container) {
-	err := w.LAN.AnnounceOnLAN(ctx, datapath.Announcement{Link: c.Link, Addrs: c.Addrs[:1], MAC: c.Own.MAC})
+func (w *Watch) announce(ctx context.Context, c Container, x datapath.Announcement) {
+	err := w.LAN.AnnounceOnLAN(ctx, x)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.announced = w.Now()
 	if err == nil {
 		c.copy.asked = c.announced
+	} else {
+		w.logOf(c).WithError(err).Debug("could not announce an address")
 	}
 	c.announceNow = errors.Is(err, context.DeadlineExceeded) // It has had no turn, because many containers are starting.
 }
@@ -116,9 +132,8 @@ func (w *Watch) giveWayOnProof(ctx context.Context, c Container) {
 	p.Twice = c.hearsItself || c.Own.Parent == "" // This host's container answers too.
 	c.mu.Unlock()
 	if _, answers, _ := w.LAN.ProbeOnLAN(ctx, p); !answers {
-		return
+		return // The next signed announcement leads here again.
 	}
-	w.muting = true
 	err := w.LAN.Mute(ctx, c.Own)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,6 +143,7 @@ func (w *Watch) giveWayOnProof(ctx context.Context, c Container) {
 		return
 	}
 	c.gaveWay = true
+	w.muted = append(w.muted, c.Own.Name)
 	w.logOf(c).Warnf("address %s: its container has started without a carrier, and is cut off while the copy runs", a)
 }
 
@@ -139,64 +155,13 @@ func (w *Watch) awaitReturnLocked(c Container) (send func(context.Context)) {
 	if c.copy.hasGone(now, absenceTime) {
 		w.logOf(c).Infof("address %s: the copy has gone, so its container is on the LAN again", c.Addrs[0].Addr())
 		c.gaveWay, c.copyHost, c.copy = false, datapath.MAC{}, inquiry{}
-		c.announceNow = true
+		c.uncheckLocked() // The switch may only have stopped passing frames.
+		c.announceNow, c.announceWhenAsked = true, true
 		return func(context.Context) {} // The next step lifts the mute before it announces.
 	}
 	if !c.copy.due(now) {
 		return nil
 	}
 	c.copy.schedule = probe.Schedule{}.After(probe.Signs{}, now)
-	return func(ctx context.Context) {
-		w.ask(ctx, c, &c.copy, c.Addrs[0].Addr(), c.Own.MAC)
-		w.discountCutLAN(ctx, c)
-	}
-}
-
-// discountCutLAN takes back an unanswered probe if the gateway is silent too.
-func (w *Watch) discountCutLAN(ctx context.Context, c Container) {
-	c.mu.Lock()
-	wasSilent := !c.copy.asked.IsZero()
-	c.mu.Unlock()
-	if !wasSilent || !c.Gateway.IsValid() {
-		return
-	}
-	if _, answers, _ := w.LAN.ProbeOnLAN(ctx, datapath.Probe{Link: c.Link, Addr: c.Gateway, OwnersOnly: true, Background: true}); !answers {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.copy.asked = time.Time{}
-		c.copy.heard = w.Now()
-	}
-}
-
-// updateMutes gives the kernel the mutes of the containers that have given way. At first, it takes over those that it finds.
-func (w *Watch) updateMutes(ctx context.Context, containers []Container) error {
-	if w.adopted && !w.muting {
-		return nil
-	}
-	err := w.LAN.PruneMutes(ctx, func(name string) bool {
-		at := slices.IndexFunc(containers, func(c Container) bool { return c.Own.Name == name })
-		return at >= 0 && containers[at].staysMuted(!w.adopted, w.Now())
-	})
-	if err != nil {
-		return err
-	}
-	w.adopted, w.muting = true, false
-	for _, c := range containers {
-		if _, gaveWay, _ := c.Copy(); gaveWay {
-			w.muting = true
-			err = errors.Join(err, w.LAN.Mute(ctx, c.Own)) // Another program may have flushed the firewall.
-		}
-	}
-	return err
-}
-
-// staysMuted reports whether the container gives way. With adopt, it does so from now on.
-func (s *State) staysMuted(adopt bool, now time.Time) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if adopt {
-		s.gaveWay = true
-		s.copy.heard = now
-	}
-	return s.gaveWay
+	return func(ctx context.Context) { w.ask(ctx, c, &c.copy, c.Addrs[0].Addr(), c.Own.MAC) }
 }

@@ -17,8 +17,9 @@ type State struct {
 	mu sync.Mutex
 
 	// unchecked is set from a start without a carrier until the LAN has had the chance to object. Only then does a
-	// container give way. reachedLAN is set once a probe has passed the switch.
+	// container give way. reachedLAN is set once frames have passed the switch, and unanswered counts from then on.
 	unchecked, reachedLAN bool
+	unanswered            int
 	// hearsItself is set if the container's own frames come back to the link.
 	hearsItself bool
 
@@ -28,7 +29,8 @@ type State struct {
 
 	copyHost datapath.MAC // the host that runs a copy, or zero
 	copy     inquiry
-	verify   bool // whether a probe has to decide about giving way
+	verify   bool      // whether a probe has to decide about giving way
+	verified time.Time // when the last such probe was due
 	gaveWay  bool
 
 	devices map[netip.Addr]*inquiry
@@ -66,17 +68,21 @@ func (q *inquiry) hasGone(now time.Time, while time.Duration) bool {
 func (s *State) StartedUnchecked() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unchecked = true
+	s.uncheckLocked()
 }
 
-// ReachedLAN records that a later probe has reached the LAN. The announcements of an unchecked start have not.
+// The caller holds s.mu.
+func (s *State) uncheckLocked() {
+	s.unchecked = true
+	s.reachedLAN = false
+	s.unanswered = 0
+}
+
+// ReachedLAN records that a later probe has reached the LAN.
 func (s *State) ReachedLAN() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.unchecked {
-		s.reachedLAN = true
-		s.announceNow = true
-	}
+	s.reachedLAN = true
 }
 
 // AnnounceWhenAsked leaves an announcement for the first request from the LAN, which shows that frames pass.
@@ -92,6 +98,10 @@ func (s *State) Copy() (host datapath.MAC, gaveWay, found bool) {
 	defer s.mu.Unlock()
 	return s.copyHost, s.gaveWay, s.hasCopyLocked()
 }
+
+// isCheckingLocked reports whether the announcements that an unchecked start has lost are being repeated.
+// The caller holds s.mu.
+func (s *State) isCheckingLocked() bool { return s.unchecked && s.reachedLAN && !s.hasCopyLocked() }
 
 // The caller holds s.mu.
 func (s *State) hasCopyLocked() bool { return s.gaveWay || s.copyHost != datapath.MAC{} }

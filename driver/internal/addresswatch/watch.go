@@ -18,7 +18,7 @@ const (
 	// idlePause is the time between two looks at the links, which may have been replaced or unplugged.
 	idlePause = 30 * time.Second
 	// busyPause is the time between two looks at the open questions.
-	busyPause = 500 * time.Millisecond
+	busyPause = time.Second
 	// turnTime limits the wait of a frame for the rate limit, during which no other container is looked after.
 	turnTime = 5 * time.Second
 )
@@ -39,10 +39,9 @@ type Container struct {
 	Network, Endpoint string
 	Link              string         // the parent or the bridge
 	Addrs             []netip.Prefix // not empty; the first stands for all in the search for a copy
-	Gateway           netip.Addr     // invalid if the LAN has none
 	// Own is the container's link. Its MAC is zero on ipvlan, where that is the host's.
 	Own datapath.Mute
-	// Silent is set where the host must not announce the container.
+	// Silent is set where the host must not announce the container, and so cannot look for a copy.
 	Silent bool
 }
 
@@ -57,9 +56,15 @@ type Watch struct {
 	Now     func() time.Time
 	Log     logrus.FieldLogger
 
-	byAddress atomic.Pointer[map[probe.Key]Container]
-	adopted   bool // whether the mutes of an earlier process have been read
-	muting    bool // whether the kernel may have a mute
+	watched  atomic.Pointer[watched]
+	muted    []string  // the names of the mutes in the kernel
+	mutesSet time.Time // when they were last compared with the kernel; zero until those of an earlier process are read
+}
+
+// watched is what a frame is compared with.
+type watched struct {
+	byAddress map[probe.Key]Container
+	macs      map[datapath.MAC]bool
 }
 
 // Run watches until ctx ends.
@@ -105,17 +110,21 @@ func (w *Watch) Step(ctx context.Context) (pause time.Duration) {
 func (w *Watch) next(c Container) (send func(context.Context), busy bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if send = w.followDevicesLocked(c); send == nil {
+	send = w.followDevicesLocked(c)
+	if c.Silent {
+		return send, len(c.devices) > 0
+	}
+	if send == nil {
 		send = w.followCopyLocked(c)
 	}
-	return send, len(c.devices) > 0 || c.hasCopyLocked() || !c.copy.asked.IsZero()
+	return send, len(c.devices) > 0 || c.hasCopyLocked() || c.isCheckingLocked() || !c.copy.asked.IsZero()
 }
 
 // listen tells the kernel which frames to report.
 func (w *Watch) listen(containers []Container) error {
 	links := map[string]datapath.WatchedLink{}
 	carrierChanges := map[string]int{}
-	byAddress := map[probe.Key]Container{}
+	all := watched{byAddress: map[probe.Key]Container{}, macs: map[datapath.MAC]bool{}}
 	for _, c := range containers {
 		l, seen := links[c.Link]
 		if !seen {
@@ -123,8 +132,9 @@ func (w *Watch) listen(containers []Container) error {
 		}
 		for _, a := range c.Addrs {
 			l.Addrs = append(l.Addrs, a.Addr())
-			byAddress[c.key(a.Addr())] = c
+			all.byAddress[c.key(a.Addr())] = c
 		}
+		all.macs[c.Own.MAC] = true
 		if c.awaitsRequest(carrierChanges[c.Link]) {
 			l.Asked = append(l.Asked, c.Addrs[0].Addr())
 		}
@@ -134,13 +144,14 @@ func (w *Watch) listen(containers []Container) error {
 		slices.SortFunc(l.Addrs, netip.Addr.Compare)
 		slices.SortFunc(l.Asked, netip.Addr.Compare)
 	}
-	w.byAddress.Store(&byAddress)
+	w.watched.Store(&all)
 	return w.LAN.WatchOnLAN(links, w.hear)
 }
 
 // hear notes a frame. It never sends one.
 func (w *Watch) hear(claim datapath.Claim) {
-	c, found := (*w.byAddress.Load())[probe.Key{Link: claim.Link, Addr: claim.Addr}]
+	all := w.watched.Load()
+	c, found := all.byAddress[probe.Key{Link: claim.Link, Addr: claim.Addr}]
 	if !found {
 		return
 	}
@@ -153,7 +164,8 @@ func (w *Watch) hear(claim datapath.Claim) {
 	case claim.Reflected:
 		c.hearsItself = true
 	case claim.MAC == c.Own.MAC:
-		news = w.hearOwnMACLocked(c, claim.Host)
+		news = w.hearOwnMACLocked(c, claim)
+	case all.macs[claim.MAC]: // A container with two interfaces on one LAN uses either for both addresses.
 	default:
 		news = w.hearDeviceLocked(c, claim)
 	}

@@ -16,7 +16,6 @@ import (
 
 var (
 	address      = netip.MustParseAddr("192.0.2.10")
-	gateway      = netip.MustParseAddr("192.0.2.1")
 	containerMAC = datapath.MAC{2, 0x42, 192, 0, 2, 10}
 	printerMAC   = datapath.MAC{2, 0x11}
 )
@@ -30,14 +29,14 @@ type testLAN struct {
 }
 
 type testHost struct {
-	lan                         *testLAN
-	watch                       *Watch
-	state                       *State
-	mac                         datapath.MAC
-	stopped, blocked, muted     bool
-	cannotMute, listensForAsked bool
-	report                      func(datapath.Claim)
-	frames                      int
+	lan                             *testLAN
+	watch                           *Watch
+	state                           *State
+	mac                             datapath.MAC
+	stopped, blocked, muted, silent bool
+	cannotMute, listensForAsked     bool
+	report                          func(datapath.Claim)
+	frames                          int
 }
 
 func newTestLAN(hosts int) *testLAN {
@@ -66,7 +65,7 @@ func (h *testHost) running() []Container {
 		return nil
 	}
 	own := datapath.Mute{Name: "wfh0", Parent: "eth0", MAC: containerMAC}
-	return []Container{{State: h.state, Link: "eth0", Addrs: []netip.Prefix{netip.PrefixFrom(address, 24)}, Gateway: gateway, Own: own}}
+	return []Container{{State: h.state, Link: "eth0", Addrs: []netip.Prefix{netip.PrefixFrom(address, 24)}, Silent: h.silent, Own: own}}
 }
 
 // pass lets the hosts work for a time.
@@ -90,18 +89,18 @@ func (h *testHost) WatchOnLAN(links map[string]datapath.WatchedLink, report func
 
 func (h *testHost) ProbeOnLAN(_ context.Context, p datapath.Probe) (datapath.MAC, bool, error) {
 	h.frames++
-	answers := p.Addr == gateway || p.Only == printerMAC && h.lan.printer || p.Only == containerMAC && h.lan.proxy
+	answers := p.Only == printerMAC && h.lan.printer || p.Only == containerMAC && h.lan.proxy
 	for _, other := range h.lan.hosts {
 		answers = answers || p.Only == containerMAC && other != h && !other.stopped && !other.muted && !other.blocked
 	}
 	return p.Only, answers && !h.blocked, nil
 }
 
-func (h *testHost) AnnounceOnLAN(context.Context, datapath.Announcement) error {
+func (h *testHost) AnnounceOnLAN(_ context.Context, x datapath.Announcement) error {
 	h.frames++
 	for _, other := range h.lan.hosts {
 		if other != h && !h.muted && !h.blocked && !other.blocked {
-			other.hear(datapath.Claim{MAC: containerMAC, Host: h.mac})
+			other.hear(datapath.Claim{MAC: containerMAC, Host: h.mac, Unchecked: x.Unchecked})
 		}
 	}
 	return nil
@@ -177,11 +176,17 @@ func TestUncheckedCopyGivesWayUntilTheOtherHasGone(t *testing.T) {
 	l.want(t, "after restarts of the plugin and the other container", "well", "gave way")
 	late.blocked = true
 	l.pass(time.Minute)
-	l.want(t, "while the switch passes nothing", "well", "gave way")
+	l.want(t, "while the switch passes nothing", "well", "well")
+	late.blocked = false
+	late.hear(datapath.Claim{})
+	l.pass(time.Minute)
+	l.want(t, "when it passes frames again", "well", "gave way")
 
-	late.blocked, first.stopped = false, true
+	first.stopped = true
 	l.pass(30 * time.Second)
 	l.want(t, "after the other has stopped", "stopped", "well")
+	late.hear(datapath.Claim{})
+	l.pass(time.Minute)
 	first.stopped = false
 	first.state.AnnounceWhenAsked()
 	l.pass(time.Minute)
@@ -190,12 +195,43 @@ func TestUncheckedCopyGivesWayUntilTheOtherHasGone(t *testing.T) {
 	l.want(t, "once it has been checked", "twice", "twice")
 }
 
-func TestOnlyOneOfTwoUncheckedCopiesGivesWay(t *testing.T) {
+// After a power cut, both hosts boot before the switch. Nothing tells which copy has the newer data.
+func TestNeitherOfTwoUncheckedCopiesGivesWay(t *testing.T) {
 	l := newTestLAN(2)
 	l.hosts[0].getsCarrier()
 	l.hosts[1].getsCarrier()
+	l.pass(time.Hour)
+	l.want(t, "after an hour", "twice", "twice")
+}
+
+func TestUncheckedCopyGivesWayAfterALostAnnouncement(t *testing.T) {
+	l := newTestLAN(2)
+	l.hosts[0].blocked = true
+	l.hosts[1].getsCarrier()
+	l.pass(8 * time.Second)
+	l.hosts[0].blocked = false
 	l.pass(time.Minute)
 	l.want(t, "after a minute", "well", "gave way")
+}
+
+func TestUncheckedContainerRepeatsOnlyItsLostAnnouncements(t *testing.T) {
+	l := newTestLAN(1)
+	h := l.hosts[0]
+	h.getsCarrier()
+	l.pass(time.Hour)
+	if h.frames != checkTimes || h.watch.Step(t.Context()) != idlePause {
+		t.Errorf("%d frames, or the host is still busy", h.frames)
+	}
+}
+
+func TestHostThatMustNotAnnounceIgnoresSignatures(t *testing.T) {
+	l := newTestLAN(2)
+	l.hosts[1].silent = true
+	l.pass(time.Second)
+	l.hosts[1].getsCarrier()
+	l.hosts[0].getsCarrier()
+	l.pass(time.Minute)
+	l.want(t, "after a minute", "well", "well")
 }
 
 func TestMuteEndsWithItsContainer(t *testing.T) {

@@ -44,7 +44,7 @@ type exclusion struct {
 
 // loadForgotten reads the forgotten hosts, and this host's count. A damaged record has the count 0.
 func (g *Gossip) loadForgotten(ctx context.Context) error {
-	if g.store == nil {
+	if g.store == nil || g.swarm {
 		return nil
 	}
 	g.saving.Lock()

@@ -160,7 +160,7 @@ func parseClaims(b []byte, from datapath.MAC) []datapath.Claim {
 		switch {
 		case m.from.IsUnspecified() || m.sender == datapath.MAC{}:
 		case m.from == m.to:
-			return []datapath.Claim{{Addr: m.from, MAC: m.sender, Host: announcingHost(b[18:24], m.sender)}}
+			return []datapath.Claim{withSignature(datapath.Claim{Addr: m.from, MAC: m.sender}, datapath.MAC(b[18:]))}
 		case m.op == arpRequest:
 			return []datapath.Claim{{Addr: m.from, MAC: m.sender}, {Addr: m.to}}
 		}
@@ -172,7 +172,7 @@ func parseClaims(b []byte, from datapath.MAC) []datapath.Claim {
 		case b[ipv6Len+4]&(flagSolicited|flagOverride) == flagOverride: // A proxy does not override (RFC 4861, 7.2.8).
 			c := datapath.Claim{Addr: m.target, MAC: from}
 			if len(b) >= announcementLen && b[nonceOffset] == optionNonce {
-				c.Host = announcingHost(b[nonceOffset+2:], from)
+				c = withSignature(c, datapath.MAC(b[nonceOffset+2:]))
 			}
 			return []datapath.Claim{c}
 		}
@@ -180,13 +180,26 @@ func parseClaims(b []byte, from datapath.MAC) []datapath.Claim {
 	return nil
 }
 
-// announcingHost returns the host that has signed an announcement. Other programs fill that field with zeros, ones or
-// the sender's own address.
-func announcingHost(field []byte, sender datapath.MAC) datapath.MAC {
-	if host := datapath.MAC(field); host != sender && host[0]&1 == 0 {
-		return host
+// uncheckedBit is the group bit of a MAC address, which no link has.
+const uncheckedBit = 1
+
+// Signature returns what a host puts into its announcements.
+func Signature(host datapath.MAC, unchecked bool) datapath.MAC {
+	if unchecked {
+		host[0] |= uncheckedBit
 	}
-	return datapath.MAC{}
+	return host
+}
+
+// withSignature adds the host that has signed an announcement. Other programs fill that field with zeros, ones or the
+// sender's own address.
+func withSignature(c datapath.Claim, signature datapath.MAC) datapath.Claim {
+	host := signature
+	host[0] &^= uncheckedBit
+	if host != c.MAC && signature != groupOf(netip.IPv4Unspecified()) {
+		c.Host, c.Unchecked = host, host != signature
+	}
+	return c
 }
 
 // Instructions of classic BPF.

@@ -46,6 +46,8 @@ func watchedFrames() (list []watchedFrame) {
 		list = append(list, []watchedFrame{
 			{"announcement", announced(running, datapath.MAC{}), true, []datapath.Claim{claim}},
 			{"signed", announced(running, claimantsHost), true, []datapath.Claim{{Addr: running, MAC: claimant, Host: claimantsHost}}},
+			{"unchecked", announced(running, Signature(claimantsHost, true)), true,
+				[]datapath.Claim{{Addr: running, MAC: claimant, Host: claimantsHost, Unchecked: true}}},
 			{"filled with ones", announced(running, groupOf(running4)), true, []datapath.Claim{claim}},
 			{"filled with the sender", announced(running, claimant), true, []datapath.Claim{claim}},
 			{"request from it", requestFrom(running, foreign), true, []datapath.Claim{claim, {Addr: foreign}}},

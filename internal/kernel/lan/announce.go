@@ -28,7 +28,7 @@ func Open() (*Socket, error) {
 func (s *Socket) Close() { _ = unix.Close(s.fd) }
 
 // Announce sends a gratuitous ARP or an unsolicited neighbor advertisement for an address on a link. It does not
-// repeat a lost frame. host, if set, signs it.
+// repeat a lost frame. host is a [Signature], or zero.
 func (s *Socket) Announce(index int, a netip.Addr, mac, host datapath.MAC) error {
 	to := unix.SockaddrLinklayer{Ifindex: index, Halen: 6}
 	err := unix.Sendto(s.fd, announcement(a, mac, host), 0, &to)

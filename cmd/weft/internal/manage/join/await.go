@@ -32,14 +32,16 @@ type Result struct {
 
 // Await waits until the plugin behind the admin socket hears other hosts, over UDP too, and until those that have
 // forgotten this host admit it. If it hears none in time, the error says why the token's host does not answer. The token
-// is empty if the plugin joins with its present settings.
-func Await(ctx context.Context, socket string, token overlay.JoinConfig, timeout time.Duration) (Result, error) {
+// is empty if the plugin joins with its present settings. Without rejoin, nothing changes about forgotten hosts.
+func Await(ctx context.Context, socket string, token overlay.JoinConfig, rejoin bool, timeout time.Duration) (Result, error) {
 	deadline := time.Now().Add(timeout)
 	for {
 		var status struct{ Cluster overlay.Status }
 		err := admin.Get(ctx, socket, admin.PathStatus, &status)
-		// This request follows the query, because it has an effect only once another host has answered.
-		rejoinErr := admin.Post(ctx, socket, admin.PathRejoin, struct{}{}, &struct{}{})
+		var rejoinErr error
+		if rejoin { // This request follows the query, because it has an effect only once another host has answered.
+			rejoinErr = admin.Post(ctx, socket, admin.PathRejoin, struct{}{}, &struct{}{})
+		}
 		excluding := slices.IndexFunc(status.Cluster.Warnings, func(t cluster.Warning) bool { return t.Forgotten })
 		expired := !time.Now().Before(deadline)
 		if result := resultOf(status.Cluster); excluding < 0 && len(result.Hosts) > 0 && (!result.OnlyTCP || expired) {
