@@ -135,7 +135,7 @@ func TestCopiesThatStartedWithCarrierAreBothReportedAndNeitherIsCutOff(t *testin
 		waittest.Until(w.t, "a request of the client shows both hosts the copy", func() bool {
 			w.lan.Client.Net(w.t, "sh", "-c", "ip neigh flush dev lan0; ip neigh replace "+watched4+" dev lan0 use")
 			out, _ := w.two.Weft(w.t, "status", "--json")
-			return strings.Contains(out, "container-runs-twice")
+			return strings.Contains(out, `"copy": true`)
 		})
 		w.awaitFinding(w.one, "container-runs-twice", harness.CardMAC(harness.Second4))
 		w.awaitFinding(w.two, "container-runs-twice", harness.CardMAC(harness.Host4), "docker stop two")

@@ -33,6 +33,7 @@ func (sc Scope) EngineEgressClosings(network string, plain Networks) []string {
 	if len(names) == 0 {
 		return nil
 	}
+	slices.Sort(names)
 	return []string{fmt.Sprintf("%s%s may announce addresses on %s, which their neighbors cannot reach, as members of a cluster do; "+
 		"if none does, add --egress engine; otherwise, tell the proxy each port, and add --egress driver", Closes, strings.Join(names, ", "), GatewayBridge)}
 }
