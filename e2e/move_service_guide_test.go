@@ -17,7 +17,7 @@ const moveServiceGuide = "../docs/guides/move-service.md"
 // These are the fixed addresses of the containers "on-lan" and "on-green", which move along with the guide's service.
 const (
 	movingLANAddress     = "198.51.100.40"
-	movingOverlayAddress = "10.61.0.200"
+	movingOverlayAddress = "10.63.0.200"
 )
 
 // TestMoveServiceGuideCommandsWork moves the guide's service to the second host, and back when that host dies. The
@@ -54,7 +54,7 @@ func TestMoveServiceGuideCommandsWork(t *testing.T) {
 		}
 	}
 	row := strings.TrimPrefix(harness.CodeBlock(t, moveServiceGuide, "notes  host2"), "text\n")
-	row = strings.ReplaceAll(row, "10.61.12.1", two.Address(t, "notes", "green"))
+	row = strings.ReplaceAll(row, "10.63.12.1", two.Address(t, "notes", "green"))
 	r.wantText(stableWords(r.host3.types(r.next("cluster ps"))), stableWords(row))
 	one.Must(t, "rm", "-f", "on-lan", "on-green")
 	r.startsFixedAddresses(two)
