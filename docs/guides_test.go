@@ -1,7 +1,9 @@
 package docs
 
 import (
+	"net/netip"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +26,23 @@ func TestGuidesHaveEngineTests(t *testing.T) {
 		path := `"../docs/` + guide + `"`
 		if !slices.ContainsFunc(tests, func(test string) bool { return strings.Contains(read(t, test), path) }) {
 			t.Errorf("no test in e2e reads %s", path)
+		}
+	}
+}
+
+// A reader can follow the guides one after the other, so no two may create networks that overlap.
+func TestGuidesHaveSubnetsOfTheirOwn(t *testing.T) {
+	subnet := regexp.MustCompile(`subnet:? (\d[\d.]+/\d+)`)
+	owners := map[netip.Prefix]string{}
+	for _, guide := range glob(t, "guides/*.md") {
+		for _, m := range subnet.FindAllStringSubmatch(read(t, guide), -1) {
+			prefix := netip.MustParsePrefix(m[1])
+			for other, owner := range owners {
+				if owner != guide && other.Overlaps(prefix) {
+					t.Errorf("%s of %s overlaps %s of %s", prefix, guide, other, owner)
+				}
+			}
+			owners[prefix] = guide
 		}
 	}
 }
