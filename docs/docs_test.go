@@ -131,13 +131,14 @@ func TestDocsShowExampleFilesVerbatim(t *testing.T) {
 
 // These messages come from the engine, so they are not in weft's source.
 var engineSays = map[string]bool{
-	"could not resolve driver weft in registry":       true,
-	"invalid key/value pair format in driver options": true,
-	"invalid ipam driver: weft":                       true,
-	"plugin is in use":                                true,
-	"server gave HTTP response to HTTPS client":       true,
-	"invalid CIDR address":                            true,
-	"conflicts with existing route":                   true,
+	"could not resolve driver weft in registry":              true,
+	"invalid key/value pair format in driver options":        true,
+	"invalid ipam driver: weft":                              true,
+	"plugin is in use":                                       true,
+	"server gave HTTP response to HTTPS client":              true,
+	"invalid CIDR address":                                   true,
+	"conflicts with existing route":                          true,
+	"IPv4 forwarding is disabled. Networking will not work.": true,
 	"user specified IP address is supported only when connecting to networks with user configured subnets": true,
 	"all predefined address pools have been fully subnetted":                                               true,
 	"could not resolve driver … in registry":                                                               true,
