@@ -175,7 +175,7 @@ func (r macvlanReader) confirms(command string) string {
 	return terminaltest.WithoutStatusLines(r.types("(echo y; echo y) | script -qec 'stty cols 10000; " + harness.Suite.Weft + args + "' /dev/null"))
 }
 
-// movesSharedNetwork confirms a command, with the steps that the guide adds for Compose 2.26.
+// movesSharedNetwork confirms a command, with the steps that its error asks for under Compose 2.26.
 func (r macvlanReader) movesSharedNetwork(command string) string {
 	if !strings.Contains(r.types("docker compose version"), "2.26.") {
 		return r.confirms(command)
