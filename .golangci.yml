@@ -122,7 +122,6 @@ linters:
             - "!**/cmd/weft/internal/inspect/hostinfo/**"
             - "!**/cmd/weft/internal/inspect/rulediff/lan_clients.go"
             - "!**/cmd/weft/internal/manage/create/**"
-            - "!**/cmd/weft/internal/manage/upgradenotes/**"
           deny:
             - {pkg: github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo, desc: only commands inspect the host; the plugin has internal/kernel}
         doctor:

@@ -42,11 +42,11 @@ func CheckEngineEgress(n record.Network) error {
 // BypassError returns the error for limits that egress=engine bypasses. remedy says how to give them their effect.
 func BypassError(limits []string, remedy string) error {
 	return fmt.Errorf("%s: published ports and traffic to the outside would bypass it, because Docker handles them (egress=engine); "+
-		"to leave them open, %s; to close them, %s", record.Clip(limits[0]), HowToDrop(limits), remedy)
+		"to leave them open, %s; to close them, %s", record.Clip(limits[0]), howToDrop(limits), remedy)
 }
 
-// HowToDrop says how a network gives up limits on traffic with the outside.
-func HowToDrop(limits []string) string {
+// howToDrop says how a network gives up limits on traffic with the outside.
+func howToDrop(limits []string) string {
 	addRule := "add the allow rule `" + policy.OpenToOutside + "`"
 	switch {
 	case slices.Equal(limits, []string{policy.ClosedLimit}):

@@ -32,21 +32,6 @@ func (p Policy) TellsLANFromInternet() bool {
 	return p.Leaving() == EgressInternet || p.Leaving() == EgressLAN || len(p.peers(KindInternet, KindLAN)) > 0
 }
 
-// ClosedBy reports whether an on-link prefix closes a path that the policy opens without it.
-func (p Policy) ClosedBy(prefix netip.Prefix) bool {
-	narrowed, device := p.WithOnLink([]netip.Prefix{prefix}), Party{Addr: prefix.Addr()}
-	if p.deniesByDefault(device) != narrowed.deniesByDefault(device) {
-		return true
-	}
-	for _, group := range append(p.Groups(), "") {
-		c := Party{Member: true, Groups: split(group)}
-		if !slices.Equal(p.between(c, device), narrowed.between(c, device)) || !slices.Equal(p.between(device, c), narrowed.between(device, c)) {
-			return true
-		}
-	}
-	return false
-}
-
 // isOnLink reports whether a party is an outside address in one of the host's on-link prefixes.
 func (p Policy) isOnLink(x Party) bool {
 	return !x.Member && slices.ContainsFunc(p.OnLink, func(prefix netip.Prefix) bool { return prefix.Contains(x.Addr) })

@@ -6,21 +6,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/enginedefaults"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostinfo"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/hostrules"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/policypaths"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/portreader"
-	"github.com/weftnet/weft/cmd/weft/internal/inspect/rulediff"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/settings"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/policy/matrix"
-	"github.com/weftnet/weft/driver/record"
-	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -32,8 +25,6 @@ const pluginTimeout = 15 * time.Second
 type Facts struct {
 	// Installed and Bundled are the version numbers of the plugin and of the bundle. A build before 1.0 has none.
 	Installed, Bundled string
-	// Settings holds the settings of the installed plugin.
-	Settings settings.Values
 	// Engine has all networks and containers of Docker.
 	Engine *engine.Engine
 	// Networks lists those of Docker's networks that have the plugin as their driver.
@@ -44,26 +35,11 @@ type Facts struct {
 	Policies []matrix.Network
 	// Paths has the running containers with their networks and policies.
 	Paths policypaths.Host
-	// Links lists the host's interfaces.
-	Links []hostinfo.Link
-	// Rules returns the host's rules as its tools list them. It reads them at the first call.
-	Rules func() hostrules.Listings
-	// Firewall returns the same rules, parsed.
-	Firewall func() *rulediff.Firewall
-	// VPNBypasses has the hosts that plain overlay networks reach past their VPN. It is empty like Status.
-	VPNBypasses []VPNBypass
-	// GatewayMembers has the details of the containers on networks with an egress gateway, including stopped ones.
-	GatewayMembers []engine.Container
-	// PortReaders has a program that reads the ports of a network's containers from Docker, by network ID. It is empty
-	// unless a network has a policy and egress=engine.
-	PortReaders map[string]string
 }
 
 // Read collects the facts, except for the version numbers. After an error, the result has all that could be read.
 func Read(ctx context.Context, client engine.Client, plugin *engine.Managed) (Facts, error) {
 	f := Facts{Engine: &engine.Engine{}, Status: hoststatus.Empty()}
-	current, _, settingsErr := settings.Read(plugin)
-	f.Settings = current
 	engineErr := f.readEngine(ctx, client, plugin.Name)
 	pluginErr := f.readPlugin(ctx, plugin)
 	config, _ := client.ReadConfig(ctx) // Without it, Docker counts as having no setting dns.
@@ -71,24 +47,7 @@ func Read(ctx context.Context, client engine.Client, plugin *engine.Managed) (Fa
 		Policies: f.Policies, Networks: f.Status.Networks, Endpoints: f.Status.Endpoints, Engine: f.Engine,
 		Inspect: policypaths.Inspector(ctx, f.Engine), EngineDNS: config.DNS, HostDNS: enginedefaults.HostDNS("/etc/resolv.conf"),
 	})
-	membersErr := f.readGatewayMembers(ctx)
-	topology, linksErr := hostinfo.ReadTopology(ctx, "/sys")
-	f.Links = topology.Links
-	f.Rules = sync.OnceValue(func() hostrules.Listings { return hostrules.Read(ctx, true).Listings })
-	f.Firewall = sync.OnceValue(func() *rulediff.Firewall { return rulediff.Parse(f.Rules()) })
-	routesErr := f.readVPNBypasses(ctx)
-	readersErr := f.readPortReaders(ctx, client)
-	return f, errors.Join(settingsErr, engineErr, pluginErr, membersErr, linksErr, routesErr, readersErr)
-}
-
-func (f *Facts) readPortReaders(ctx context.Context, client engine.Client) error {
-	mayLosePorts := func(n status.Network) bool { return n.Egress == record.EgressEngine && n.Options["policy"] != "" }
-	if !slices.ContainsFunc(f.Status.Networks, mayLosePorts) {
-		return nil
-	}
-	containers, err := client.Containers(ctx)
-	f.PortReaders = portreader.ByNetwork(containers)
-	return err
+	return f, errors.Join(engineErr, pluginErr)
 }
 
 func (f *Facts) readEngine(ctx context.Context, client engine.Client, pluginName string) error {
