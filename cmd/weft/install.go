@@ -30,8 +30,9 @@ command is copied to /usr/local/bin, unless a package has it or that directory i
 Its manual, man pages and completion go to /usr/local/share, or to the prefix of --bin-dir.
 As with weft set, SECRET=- reads the password from standard input.
 
-Before an upgrade, it names the networks and firewall rules of this host that need a step from you.
-To see only that, add --dry-run.
+Before an upgrade, it names the networks and containers of this host that need a step from you. To
+see only that, add --dry-run. For a plugin older than the last release, it names the sections of the
+changelog to read. Then, or if a step must come first, it asks at a terminal, unless you add --yes.
 
 Damaged files of the plugin are replaced. If the power fails before the command ends, repeat it.
 
@@ -43,7 +44,8 @@ default-address-pools, HOST_BINDING from the host_binding_ipv4 in default-networ
 HOST_FIREWALL=true from "iptables": false. With --swarm, it takes only the last.
 
 With --swarm, the plugin is weft-swarm, with SCOPE=global. It can run beside the ordinary one. The
-command asks whether it may have Docker's socket. Without a terminal, only --docker-socket grants it.
+command asks whether it may have Docker's socket. With --yes or without a terminal, only
+--docker-socket grants it.
 
 Before it changes anything, it checks that the kernel has nftables with what weft's rules need.
 
@@ -68,6 +70,7 @@ code. To remove everything again, type weft uninstall --all.`,
 	c.SetFlagErrorFunc(flagErrorWithoutValue)
 	withSocket := c.Flags().Bool("docker-socket", false, "let the plugin see containers' names; whoever controls the plugin then controls the host")
 	forSwarm := c.Flags().Bool("swarm", false, "install the plugin for a swarm's networks, as weft-swarm")
+	yes := c.Flags().BoolP("yes", "y", false, "upgrade without asking")
 	findTarget := p.installTargetFlags(c)
 	newRunner := p.dryRunFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -97,11 +100,11 @@ code. To remove everything again, type weft uninstall --all.`,
 		}
 		runner := newRunner()
 		if *forSwarm {
-			if err := p.prepareSwarmNode(c.Context(), t, given, runner.DryRun); err != nil {
+			if err := p.prepareSwarmNode(c.Context(), t, given, runner.DryRun || *yes); err != nil {
 				return err
 			}
 		}
-		return p.runInstall(c.Context(), t, given, runner)
+		return p.runInstall(c.Context(), t, given, runner, *yes)
 	}
 	return c
 }
@@ -110,12 +113,13 @@ func isBundleArchive(arg string) bool {
 	return strings.HasSuffix(arg, ".tar.gz") && !strings.Contains(arg, "=")
 }
 
-func (p program) runInstall(ctx context.Context, t installTarget, given settings.Values, runner steps.Runner) error {
+func (p program) runInstall(ctx context.Context, t installTarget, given settings.Values, runner steps.Runner, yes bool) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	in := install.Installation{Host: p.settingsHost(t.docker, runner), Name: t.name, Bundle: install.FindBundle(self)}
+	in.Confirm = p.upgradeQuestion(yes)
 	in.Settings.Values = given
 	if given["METRICS"] != "" {
 		in.Settings.Verify = p.verifyMetrics

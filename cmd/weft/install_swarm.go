@@ -41,7 +41,7 @@ func expandSwarmFlag(flags *pflag.FlagSet, given settings.Values) error {
 
 // prepareSwarmNode refuses to convert an ordinary plugin, or to add a second one for the swarm's instance. At a
 // terminal, it offers Docker's socket to a plugin that lacks it, unless the arguments have decided that.
-func (p program) prepareSwarmNode(ctx context.Context, t installTarget, given settings.Values, dryRun bool) error {
+func (p program) prepareSwarmNode(ctx context.Context, t installTarget, given settings.Values, noQuestion bool) error {
 	if t.plugin != nil && !t.plugin.ForSwarm() {
 		return usageErrorf("--swarm: the plugin %s is installed without SCOPE=global; choose another name with --plugin", t.name)
 	}
@@ -50,7 +50,7 @@ func (p program) prepareSwarmNode(ctx context.Context, t installTarget, given se
 			return usageErrorf("--swarm: this node has the plugin %s for that; add --plugin %[1]s", other.ShortName())
 		}
 	}
-	if _, decided := given[settings.EngineSource]; decided || dryRun || !isTerminal(p.in) {
+	if _, decided := given[settings.EngineSource]; decided || noQuestion || !isTerminal(p.in) {
 		return nil
 	}
 	granted, err := t.hasDockerSocket(ctx)

@@ -34,10 +34,13 @@ and enable it. Records and settings stay, and running containers keep their traf
 or you press Ctrl-C, the earlier one runs again, and the exit code is 1. If the command is killed, repeat it. The
 manual, man pages and completion that weft install has added become the bundle's. The command weft is not replaced.
 
+It first names the steps that this host needs. If one must come before the upgrade, it asks at a terminal.
+
 It refuses a plugin below 1.2.0 while containers run on its networks. An earlier version may not work with the records
 of a later one. To go back, restore a backup: see docs/upgrade.md.`,
 	}
 	pluginName := p.pluginFlag(c)
+	yes := c.Flags().BoolP("yes", "y", false, "upgrade without asking")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		p.allowUndo()
 		client, err := p.dockerClient()
@@ -55,8 +58,11 @@ of a later one. To go back, restore a backup: see docs/upgrade.md.`,
 			return err
 		}
 		host := p.settingsHost(client, steps.Runner{Out: p.err})
-		in := install.Installation{Host: host, Name: name, Bundle: args[0]}
+		in := install.Installation{Host: host, Name: name, Bundle: args[0], Confirm: p.upgradeQuestion(*yes)}
 		if err := in.CheckLiveUpgrade(c.Context(), plugin); err != nil {
+			return err
+		}
+		if err := in.AnnounceUpgrade(c.Context(), plugin); err != nil {
 			return err
 		}
 		signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE) // a lost terminal or pipe must not leave the plugin disabled
@@ -64,7 +70,6 @@ of a later one. To go back, restore a backup: see docs/upgrade.md.`,
 		works := func(ctx context.Context) error {
 			return s.await(ctx, settings.AdminSocket(plugin))
 		}
-		in.PrintUpgradeNotes(c.Context(), plugin)
 		finish := host.WatchRestart(c.Context(), plugin)
 		err = upgrade.Run(c.Context(), plugin, args[0], works, host.Warn)
 		if s.Phase == hoststatus.Serving { // The plugin has restarted, in one version or the other.
@@ -79,6 +84,16 @@ of a later one. To go back, restore a backup: see docs/upgrade.md.`,
 		return err
 	}
 	return c
+}
+
+// upgradeQuestion returns the function that asks before an upgrade, or nil if nobody is to be asked.
+func (p program) upgradeQuestion(yes bool) func(context.Context) error {
+	if yes || !isTerminal(p.in) {
+		return nil
+	}
+	return func(ctx context.Context) error {
+		return p.confirmAction(ctx, "Some steps above must come before the upgrade. Upgrade now?", "upgrade")
+	}
 }
 
 // startStatus is the part of a plugin's status that is the same in all releases.

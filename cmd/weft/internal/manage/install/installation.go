@@ -24,6 +24,9 @@ type Installation struct {
 	Name     string
 	Bundle   string // Bundle is a directory. If it is "", the installed version stays.
 	Settings settings.Change
+	// Confirm is called before an upgrade for which the user has to take a step first. Its error stops the upgrade. It may
+	// be nil.
+	Confirm func(context.Context) error
 }
 
 // Run checks the settings, runs the first steps, and then creates, upgrades or enables the plugin. It reports whether
@@ -122,7 +125,9 @@ func (in Installation) replacePlugin(ctx context.Context, plugin *engine.Managed
 		return nil, fmt.Errorf("bundle %s: %w", in.Bundle, err)
 	}
 	planned.Enabled = true
-	in.PrintUpgradeNotes(ctx, plugin)
+	if err := in.AnnounceUpgrade(ctx, plugin); err != nil {
+		return nil, err
+	}
 	if damage := pluginfiles.Check(plugin.Dir); damage != nil {
 		in.Host.Warn(fmt.Sprintf("plugin %s is damaged: %v; the bundle replaces its files", in.Name, damage))
 	}

@@ -23,8 +23,6 @@ const pluginTimeout = 15 * time.Second
 
 // Facts is the input of all checks. It describes the host before the upgrade.
 type Facts struct {
-	// Installed and Bundled are the version numbers of the plugin and of the bundle. A build before 1.0 has none.
-	Installed, Bundled string
 	// Engine has all networks and containers of Docker.
 	Engine *engine.Engine
 	// Networks lists those of Docker's networks that have the plugin as their driver.
@@ -37,7 +35,7 @@ type Facts struct {
 	Paths policypaths.Host
 }
 
-// Read collects the facts, except for the version numbers. After an error, the result has all that could be read.
+// Read collects the facts. After an error, the result has all that could be read.
 func Read(ctx context.Context, client engine.Client, plugin *engine.Managed) (Facts, error) {
 	f := Facts{Engine: &engine.Engine{}, Status: hoststatus.Empty()}
 	engineErr := f.readEngine(ctx, client, plugin.Name)
