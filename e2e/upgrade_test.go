@@ -61,7 +61,10 @@ func upgradeUnderTraffic(t *testing.T, commit string) {
 		do          func()
 	}
 	pull := func() { typeCommands(t, e, "../docs/upgrade.md", "docker plugin upgrade", hub, release.Version) }
-	unpack := func() { runCodeBlock(t, e, "../docs/upgrade.md", "tar -xzf weft-plugin", file) }
+	unpack := func() {
+		runCodeBlock(t, e, "../docs/upgrade.md", "tar -xzf weft-plugin", file) // It ends with the dry run.
+		runScript(t, e, "weft-plugin/weft install")
+	}
 	// The plugin first uses this capability after it has opened its files.
 	failWithOpenState := func() { failsToUpgrade(t, e, "CAP_NET_ADMIN", "CAP_KILL", "operation not permitted") }
 	changes := []change{{"a bundle that fails after it has opened the state", first, failWithOpenState}}
