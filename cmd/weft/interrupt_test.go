@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"os"
@@ -198,7 +199,12 @@ func TestInterruptIsNotTakenForMissingCompose(t *testing.T) {
 		}
 	}
 	var out strings.Builder
-	p := programWithEngine(t, http.HandlerFunc(respondWithOneContainer))
+	mux := http.NewServeMux()
+	mux.HandleFunc("/", respondWithOneContainer)
+	mux.HandleFunc("/info", func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprintf(w, `{"DockerRootDir": %q, "Containers": 1}`, dir)
+	})
+	p := programWithEngine(t, mux)
 	p.out, p.err = &out, &out
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()

@@ -55,7 +55,7 @@ func (p *Plan) awaitHealthChecks(ctx context.Context, stage []member) error {
 	}
 	slices.Sort(awaited)
 	awaited = slices.Compact(awaited)
-	defer progress.Begin(ctx, "waiting for the health checks that %s depend on", strings.Join(namesOf(stage), ", ")).End()
+	defer progress.Begin(ctx, "waiting for health checks before the start of %s", strings.Join(namesOf(stage), ", ")).End()
 	isStarting := func(c engine.Container) bool { return c.State.Running && c.State.Health.Status == "starting" }
 	for deadline := time.Now().Add(p.options.Wait); time.Now().Before(deadline); {
 		var now []engine.Container

@@ -109,10 +109,13 @@ func (c compose) readConfig(ctx context.Context) (config, error) {
 // missingVariable matches what Compose 2 and Compose 1 print about a variable without a value.
 var missingVariable = lazyregexp.New(`variable|Missing mandatory value`)
 
-// configError adds advice to an error of Compose's config that a missing variable may have caused.
+// configError adds advice to an error of Compose's config that a missing variable or a broken file may have caused.
 func configError(warnings string, err error) error {
 	if err != nil && missingVariable().MatchString(warnings) {
 		return fmt.Errorf("%w; if sudo dropped a variable, use sudo -E", err)
+	}
+	if err != nil && strings.Contains(warnings, "yaml") {
+		return fmt.Errorf("the project's Compose files are not valid (%w); correct that, and repeat this command", err)
 	}
 	return err
 }

@@ -106,7 +106,7 @@ func (p *Plan) laterFilesWarning() []string {
 
 func skippedFileWarning(skipped string, files []string) []string {
 	return []string{
-		"Warning: docker compose -f, as in a cron job or a systemd unit, skips " + skipped + ". That can leave services stopped or without their names.",
+		"Warning: a command with -f, as in a cron job or a systemd unit, skips " + skipped + ". That can leave services stopped or without their names.",
 		"    Give each such command all files: " + steps.Line("-f", repeatFlag("-f", files)[1:]...),
 	}
 }
