@@ -9,5 +9,5 @@
 // Namespaces belong to threads. [Namespace.Do] runs a function on a dedicated thread, which exits when the function
 // returns.
 //
-// Entry points: [Here], [Of], [Namespace.View], [Namespace.Send], [Namespace.Trace].
+// Entry points: [Here], [Of], [Namespace.View], [Namespace.Send], [Namespace.Trace], [Namespace.ProbeFirstHop].
 package nettrace
