@@ -14,7 +14,7 @@ func (p program) ping() *cobra.Command {
 		Use: "ping FROM TO[:PORT]", Short: "Probe the path between containers, layer by layer", Args: argCount(2, 2),
 		Long: `Probe the path between containers, layer by layer, the lowest first: the underlay and the tunnel, if TO is
 on another host; each container from this host; and TO from FROM. With a port, the last one is a TCP connection.
-It names a blocked tunnel, and a policy that refuses a probe.
+It names a blocked tunnel, a policy that refuses a probe, and the lowest layer that loses some probes.
 
 The exit code is 0 if TO answers, 1 if not, and 2 if the arguments are wrong. If not, ask weft explain.`,
 		Example: "  weft ping web db\n  weft ping web 10.44.2.10:80",

@@ -210,6 +210,21 @@ func PrintLayers(w io.Writer, list []Layer) error {
 	if err := terminal.Table(w, rows); err != nil {
 		return err
 	}
-	_, err := io.WriteString(w, causes.String())
+	_, err := io.WriteString(w, causes.String()+lossRemark(list))
 	return err
+}
+
+// lossRemark returns a line about the lowest layer that has lost some of its probes but not all, or "".
+func lossRemark(list []Layer) string {
+	for _, l := range list {
+		if l.Answered == 0 || l.Answered == l.Sent {
+			continue
+		}
+		do := "a few probes can miss losses in a lower layer, so repeat with --count 100"
+		if l.Name == "underlay" {
+			do = "that is below weft, so check the cables, switch ports and load between the hosts"
+		}
+		return terminal.Printable(fmt.Sprintf("%s to %s: the %s layer lost %d of %d probes; %s", l.From, l.To, l.Name, l.Sent-l.Answered, l.Sent, do)) + "\n"
+	}
+	return ""
 }
