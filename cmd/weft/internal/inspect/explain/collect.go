@@ -87,7 +87,10 @@ func Collect(ctx context.Context, src Sources, q Question) (Facts, error) {
 	if err := c.readNamespaces(ctx); err != nil { // read the namespaces after the probe, which fills the neighbor tables
 		return c.Facts, err
 	}
-	err = c.detectMACFilter(ctx, src.Engine.Networks)
+	if err := c.detectMACFilter(ctx, src.Engine.Networks); err != nil {
+		return c.Facts, err
+	}
+	err = c.probeRouter(ctx)
 	return c.Facts, err
 }
 

@@ -57,6 +57,9 @@ type Facts struct {
 	// macFilter is set if the LAN drops the frames of the side that is a container.
 	macFilter *cause
 
+	// router is set if the sender is a LAN container that got no reply through its router.
+	router nettrace.FirstHop
+
 	// gatewayAdvice is set if the sender's egress gateway is missing.
 	gatewayAdvice string
 

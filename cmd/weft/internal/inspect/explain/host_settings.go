@@ -47,12 +47,18 @@ func (w *pathCheck) blameRejectingRoute() {
 	default:
 		return
 	}
-	c.why = fmt.Sprintf(`this host has the route "%s %s", as fail2ban or a VPN's kill switch may add it`, route.Rejects, route.To)
-	c.do = "if that is not intended, lift it in the program that added it"
-	if route.To.IsSingleIP() { // Deleting a wider route would open more, and might leave none.
-		c.do += fmt.Sprintf("; or, to open that address for this host and all its containers: ip route del %s %s", route.Rejects, route.To)
-	}
+	c.why, c.do = RejectingRoute(route)
 	w.replaceCause(c)
+}
+
+// RejectingRoute describes a route that discards packets, and returns the remedy.
+func RejectingRoute(route nettrace.MainRoute) (why, do string) {
+	why = fmt.Sprintf(`this host has the route "%s %s", as fail2ban or a VPN's kill switch may add it`, route.Rejects, route.To)
+	do = "if that is not intended, lift it in the program that added it"
+	if route.To.IsSingleIP() { // Deleting a wider route would open more, and might leave none.
+		do += fmt.Sprintf("; or, to open that address for this host and all its containers: ip route del %s %s", route.Rejects, route.To)
+	}
+	return why, do
 }
 
 // blameHostAddress names an interface of this host that has the address of a container.

@@ -172,8 +172,13 @@ func (w *pathCheck) checkAnswered() {
 		if via := w.From.View.Route.Via; via.IsValid() {
 			to = "the router " + via.String()
 		}
-		w.block("host", cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left by %s for %s, and no answer came back", parent.Name, to),
-			fmt.Sprintf("check that %s forwards it, and that %s is running", to, w.To.Addr)})
+		c := cause{NoAnswerElsewhere, w.To.Addr.String(), fmt.Sprintf("the packet left by %s for %s, and no answer came back", parent.Name, to),
+			fmt.Sprintf("check that %s forwards it, and that %s is running", to, w.To.Addr)}
+		if len(w.router.Duplicates) > 0 {
+			why, do := DuplicateFirstHop(w.router, c.do)
+			c.why, c.do = c.why+"; "+why, do
+		}
+		w.block("host", c)
 		return
 	case w.inOVS(w.From) || w.inOVS(w.To):
 		w.block("host", cause{Unexplained, "", "the probe got no answer, and weft does not see into Open vSwitch",
