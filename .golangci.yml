@@ -242,7 +242,7 @@ linters:
             - {pkg: github.com/weftnet/weft/internal/engine, desc: only commands and the daemon call the API of Docker}
         nettrace:
           list-mode: lax
-          files: ["$all", "!**/cmd/weft/internal/inspect/explain/**", "!**/cmd/weft/internal/inspect/macfilter/**", "!**/cmd/weft/internal/inspect/nettrace/**", "!**/cmd/weft/internal/manage/compare/**", "!**/cmd/weft/ps_slaac.go", "!**/cmd/weft/publish.go"]
+          files: ["$all", "!**/cmd/weft/internal/doctor/peer_routes.go", "!**/cmd/weft/internal/inspect/explain/**", "!**/cmd/weft/internal/inspect/macfilter/**", "!**/cmd/weft/internal/inspect/nettrace/**", "!**/cmd/weft/internal/manage/compare/**", "!**/cmd/weft/ps_slaac.go", "!**/cmd/weft/publish.go"]
           deny:
             - {pkg: github.com/weftnet/weft/cmd/weft/internal/inspect/nettrace, desc: commands enter containers; the plugin never does}
         web-page:

@@ -23,6 +23,7 @@ func checkGossipPorts(f Facts) (list []health.Finding) {
 				}
 				x := health.PortClosed.Of("host "+o.Name, "%v", err)
 				forget := "if it will not return: " + steps.Line("weft", "cluster", "forget", o.Name)
+				route := p.peerRoutes[o.VTEP]
 				switch {
 				case err == nil && slices.ContainsFunc(p.Cluster.Warnings, func(t cluster.Warning) bool { return t.ID == o.ID }):
 					continue // the peer runs, and the plugin already reports the cause: a different password
@@ -30,10 +31,13 @@ func checkGossipPorts(f Facts) (list []health.Finding) {
 					x = health.PortClosed.Of("host "+o.Name, "%s accepts TCP, so UDP is blocked", at).Doing("open UDP %d on both hosts", at.Port())
 				case errors.Is(err, syscall.ECONNREFUSED):
 					x = x.Doing("start the plugin there: docker plugin enable %s; %s", f.pluginName(p), forget)
+				case route.hop.Silent && route.hop.Addr == o.VTEP:
+					x = health.PortClosed.Of("host "+o.Name, "%s does not even answer ARP on %s", o.VTEP, route.hop.Link)
+					x = x.Doing("check that the host is running and has that address, then the cables, the VLAN and port isolation on the switch; %s", forget)
 				default:
 					x = x.Doing("check that the host is running, and open TCP and UDP %d on both hosts; %s", at.Port(), forget)
 				}
-				list = append(list, x.About(o.ID))
+				list = append(list, route.blame(x).About(o.ID))
 			}
 		}
 	}

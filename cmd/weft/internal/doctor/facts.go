@@ -140,6 +140,8 @@ type Plugin struct {
 	Paths map[netip.Addr]int
 	// GossipPorts holds the result of connecting to the gossip port of each unreachable host.
 	GossipPorts map[netip.AddrPort]error
+	// peerRoutes holds the routes to these hosts.
+	peerRoutes map[netip.Addr]peerRoute
 	// Log holds the last log lines of a swarm's plugin.
 	Log []logs.Line
 	// MissingFiles has the tokens, certificates and sockets that the state directory lacks.

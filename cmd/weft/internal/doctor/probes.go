@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -17,6 +18,8 @@ type pluginProbes struct {
 	servers     map[string][]dhcp.Server
 	serversErr  error
 	gossipPorts map[netip.AddrPort]error
+	routes      map[netip.Addr]peerRoute
+	routesErr   error
 	paths       map[netip.Addr]int
 	pathsErr    error
 }
@@ -49,6 +52,14 @@ func (r *pluginProbes) searchDHCP(ctx context.Context, p Plugin) {
 
 func (r *pluginProbes) probePeers(ctx context.Context, p Plugin) {
 	r.gossipPorts = hostinfo.ProbeTCP(ctx, p.unreachableGossipAddrs())
+	r.routes = map[netip.Addr]peerRoute{}
+	for at := range r.gossipPorts {
+		route, err := probePeerRoute(ctx, at.Addr())
+		if err != nil {
+			r.routesErr = fmt.Errorf("the route to %s: %w", at.Addr(), err)
+		}
+		r.routes[at.Addr()] = route
+	}
 	want := 0
 	for _, o := range p.Cluster.Peers {
 		most, _ := tunnelPacketSize(p.Host, o)
@@ -67,7 +78,9 @@ func (f *Facts) AddProbes(ctx context.Context, probes Probes) {
 			continue
 		}
 		p.Servers, p.GossipPorts, p.Paths = found.servers, found.gossipPorts, found.paths
+		p.peerRoutes = found.routes
 		f.NoteUnread(found.serversErr)
+		f.NoteUnread(found.routesErr)
 		var err error
 		p.outdated, err = f.readOutdatedAttachments(ctx, *p)
 		f.NoteUnread(err)
