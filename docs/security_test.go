@@ -68,6 +68,10 @@ var securityRowTests = map[string][]string{
 	"ARP requests for the gateway": {
 		"e2e TestDoctorAndExplainNameMACFilter",
 	},
+	"up to nine ARP requests for the next hop and the sender's own address": {
+		"e2e TestFirstCommandNamesFaultsOfLAN",
+		"cmd/weft/internal/inspect/nettrace TestProbeFirstHopTellsDuplicatesFromProxies",
+	},
 	"gossip and tunnels": {
 		"e2e TestBystandersNoticeOnlyAllowedDifferences",
 	},
