@@ -232,7 +232,7 @@ func pinServiceWithFaults(t *testing.T, p composeProject) {
 		}
 	}
 	p.pin(t, "--yes --network shop_default", "2 replicas", "exit status 1")
-	p.intercepting(t, "'start '*", "grep -q ipv4_address compose.yaml && exit 1").pin(t, "--yes app", "Undoing", "exit status 1")
+	p.intercepting(t, "'start '*", "grep -q ipv4_address "+filepath.Join(p.dir, "compose.yaml")+" && exit 1").pin(t, "--yes app", "Undoing", "exit status 1")
 	unchanged()
 	check := watchAddresses(t, p.e, "app")
 	p.intercepting(t, "'start '*", killPin).pin(t, "--yes app", "Your next up recreates app, vpn", "Containers to restart: app, vpn")

@@ -248,7 +248,7 @@ func TestHomeLabWithTraefikMovesToWeftAndBack(t *testing.T) {
 
 	ids := e.Must(t, "ps", "-q")
 	lab.projects["media"].migrate(t, "--dry-run", "weft migrate --network proxy", "weft migrate --network lan")
-	shell.migrate(t, "--network proxy --yes", "Closes: traefik, traefik-whoami-1 may announce", "exit status 1")
+	shell.migrate(t, "--network proxy --yes", "Closes: traefik, traefik", "may announce", "exit status 1")
 	shell.migrate(t, "--network proxy --egress engine --yes", "now uses weft", "<nil>")
 	shell.migrate(t, "--network lan --yes", "Opens: pihole publishes 80/tcp", "exit status 1")
 	lab.check(t, "after proxy has moved", harness.Driver, "macvlan")

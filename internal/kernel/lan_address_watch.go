@@ -21,7 +21,8 @@ type ownMACs struct {
 }
 
 // WatchOnLAN makes the links the ones on which claims of addresses are reported. It skips a link that is missing.
-func (k *Kernel) WatchOnLAN(links map[string]datapath.WatchedLink, report func(datapath.Claim)) error {
+// ctx must last as long as the watch.
+func (k *Kernel) WatchOnLAN(ctx context.Context, links map[string]datapath.WatchedLink, report func(datapath.Claim)) error {
 	var present []lan.WatchedLink
 	for name, l := range links {
 		index, err := k.links.Index(name)
@@ -34,13 +35,13 @@ func (k *Kernel) WatchOnLAN(links map[string]datapath.WatchedLink, report func(d
 		present = append(present, lan.WatchedLink{WatchedLink: l, Name: name, Index: index})
 	}
 	return k.addressWatches.Set(present, func(c datapath.Claim) {
-		c.Reflected = k.isOwnMAC(c.Host) || k.isOwnMAC(c.MAC)
+		c.Reflected = k.isOwnMAC(ctx, c.Host) || k.isOwnMAC(ctx, c.MAC)
 		report(c)
 	})
 }
 
 // isOwnMAC reports whether a link of the host has a MAC address. A bond may send with that of any of its cards.
-func (k *Kernel) isOwnMAC(mac datapath.MAC) bool {
+func (k *Kernel) isOwnMAC(ctx context.Context, mac datapath.MAC) bool {
 	if mac == (datapath.MAC{}) {
 		return false
 	}
@@ -48,7 +49,7 @@ func (k *Kernel) isOwnMAC(mac datapath.MAC) bool {
 	own.mu.Lock()
 	defer own.mu.Unlock()
 	if time.Since(own.read) > ownMACsTime {
-		if all, err := k.links.List(context.Background()); err == nil {
+		if all, err := k.links.List(ctx); err == nil {
 			own.set = map[datapath.MAC]bool{}
 			for _, l := range all {
 				own.set[l.MAC] = true

@@ -25,7 +25,7 @@ const (
 
 // LAN is the part of the kernel that a Watch uses.
 type LAN interface {
-	WatchOnLAN(links map[string]datapath.WatchedLink, report func(datapath.Claim)) error
+	WatchOnLAN(ctx context.Context, links map[string]datapath.WatchedLink, report func(datapath.Claim)) error
 	ProbeOnLAN(ctx context.Context, p datapath.Probe) (holder datapath.MAC, taken bool, err error)
 	AnnounceOnLAN(ctx context.Context, x datapath.Announcement) error
 	CarrierChanges(link string) int
@@ -69,7 +69,7 @@ type watched struct {
 
 // Run watches until ctx ends.
 func (w *Watch) Run(ctx context.Context) error {
-	defer func() { _ = w.LAN.WatchOnLAN(nil, nil) }()
+	defer func() { _ = w.LAN.WatchOnLAN(ctx, nil, nil) }()
 	for {
 		pause := w.Step(ctx)
 		select {
@@ -87,7 +87,7 @@ func (w *Watch) Step(ctx context.Context) (pause time.Duration) {
 	if err := w.updateMutes(ctx, containers); err != nil {
 		w.Log.WithError(err).Warn("could not update the containers that give way to their copies")
 	}
-	if err := w.listen(containers); err != nil {
+	if err := w.listen(ctx, containers); err != nil {
 		w.Log.WithError(err).Warn("could not watch the containers' addresses")
 	}
 	pause = idlePause
@@ -121,7 +121,7 @@ func (w *Watch) next(c Container) (send func(context.Context), busy bool) {
 }
 
 // listen tells the kernel which frames to report.
-func (w *Watch) listen(containers []Container) error {
+func (w *Watch) listen(ctx context.Context, containers []Container) error {
 	links := map[string]datapath.WatchedLink{}
 	carrierChanges := map[string]int{}
 	all := watched{byAddress: map[probe.Key]Container{}, macs: map[datapath.MAC]bool{}}
@@ -145,7 +145,7 @@ func (w *Watch) listen(containers []Container) error {
 		slices.SortFunc(l.Asked, netip.Addr.Compare)
 	}
 	w.watched.Store(&all)
-	return w.LAN.WatchOnLAN(links, w.hear)
+	return w.LAN.WatchOnLAN(ctx, links, w.hear)
 }
 
 // hear notes a frame. It never sends one.

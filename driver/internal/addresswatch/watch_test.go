@@ -82,7 +82,7 @@ func (h *testHost) hear(c datapath.Claim) {
 	h.report(c)
 }
 
-func (h *testHost) WatchOnLAN(links map[string]datapath.WatchedLink, report func(datapath.Claim)) error {
+func (h *testHost) WatchOnLAN(_ context.Context, links map[string]datapath.WatchedLink, report func(datapath.Claim)) error {
 	h.report, h.listensForAsked = report, len(links["eth0"].Asked) > 0
 	return nil
 }

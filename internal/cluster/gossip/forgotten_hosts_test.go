@@ -57,9 +57,12 @@ func (s *storedCluster) forget(dead int, by ...int) {
 	}
 }
 
-func (s *storedCluster) rejoin(n int) {
+// forgottenIndex is the host that the others forget.
+const forgottenIndex = 2
+
+func (s *storedCluster) rejoin() {
 	s.t.Helper()
-	if err := s.hosts[n].Rejoin(s.t.Context()); err != nil {
+	if err := s.hosts[forgottenIndex].Rejoin(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -74,8 +77,8 @@ func (x *node) forgottenBy() (ids []string) {
 	return ids
 }
 
-// wantOut checks that a host does not get into the tables of others during several full exchanges, and knows that.
-func (s *storedCluster) wantOut(out int, by ...int) {
+// wantOut checks that the forgotten host does not get into the tables of others during several full exchanges, and knows that.
+func (s *storedCluster) wantOut(by ...int) {
 	s.t.Helper()
 	var ids []string
 	for _, n := range by {
@@ -84,13 +87,13 @@ func (s *storedCluster) wantOut(out int, by ...int) {
 	for range 600 {
 		time.Sleep(100 * time.Millisecond)
 		for _, n := range by {
-			if s.hosts[n].table.Knows(s.hosts[out].id) {
-				s.t.Fatalf("host %d knows the forgotten host %d", n, out)
+			if s.hosts[n].table.Knows(s.hosts[forgottenIndex].id) {
+				s.t.Fatalf("host %d knows the forgotten host %d", n, forgottenIndex)
 			}
 		}
 	}
-	if got := s.hosts[out].forgottenBy(); !slices.Equal(got, ids) {
-		s.t.Fatalf("host %d is forgotten by %v, want %v", out, got, ids)
+	if got := s.hosts[forgottenIndex].forgottenBy(); !slices.Equal(got, ids) {
+		s.t.Fatalf("host %d is forgotten by %v, want %v", forgottenIndex, got, ids)
 	}
 }
 
@@ -121,7 +124,7 @@ func TestForgottenHostStaysOutUntilItRejoins(t *testing.T) {
 		for range 2 { // The first return must not admit the host for good.
 			s.forget(2, 0, 1)
 			s.boot(2)
-			s.wantOut(2, 0, 1)
+			s.wantOut(0, 1)
 			names, missing, _ := s.hosts[2].Hosts()
 			if len(names) > 0 || len(missing) != 2 || !strings.Contains(s.hosts[2].Stranger("host-0"), "weft cluster join") {
 				t.Errorf("the forgotten host expects answers from %v, and misses %v", names, missing)
@@ -129,8 +132,8 @@ func TestForgottenHostStaysOutUntilItRejoins(t *testing.T) {
 			for n := range s.hosts {
 				s.boot(n)
 			}
-			s.wantOut(2, 0, 1)
-			s.rejoin(2)
+			s.wantOut(0, 1)
+			s.rejoin()
 			s.wantAllAdmitted()
 		}
 	})
@@ -142,12 +145,12 @@ func TestForgottenHostIsNotLearnedFromMemberThatAdmitsIt(t *testing.T) {
 		s := newStoredCluster(t, w)
 		s.forget(2, 0)
 		s.boot(2)
-		s.wantOut(2, 0)
+		s.wantOut(0)
 		if !s.hosts[1].sees(5, s.hosts[2], 2) || !s.hosts[0].sees(5, s.hosts[1], 1) {
 			t.Error("the host that has forgotten nobody has lost a member")
 		}
 		s.boot(0)
-		s.wantOut(2, 0)
+		s.wantOut(0)
 	})
 }
 
@@ -158,8 +161,8 @@ func TestHostThatWasOffDuringRejoinAdmitsForgottenHost(t *testing.T) {
 		s.forget(2, 0, 1)
 		s.hosts[1].stop()
 		s.boot(2)
-		s.wantOut(2, 0)
-		s.rejoin(2)
+		s.wantOut(0)
+		s.rejoin()
 		s.boot(2)
 		s.boot(1)
 		s.wantAllAdmitted()
@@ -173,8 +176,8 @@ func TestForgottenHostFromBackupStaysOutAndCanRejoin(t *testing.T) {
 		s := newStoredCluster(t, w)
 		s.forget(2, 0, 1)
 		s.boot(2)
-		s.wantOut(2, 0, 1)
-		s.rejoin(2)
+		s.wantOut(0, 1)
+		s.rejoin()
 		s.wantAllAdmitted()
 		s.hosts[2].stop()
 		s.boot(0) // Only its record has the count now.
@@ -184,13 +187,13 @@ func TestForgottenHostFromBackupStaysOutAndCanRejoin(t *testing.T) {
 		})
 		s.forget(2, 0, 1)
 		s.boot(2)
-		s.wantOut(2, 0, 1)
+		s.wantOut(0, 1)
 		if err := s.configs[2].Store.Delete(t.Context(), rejoinsKey); err != nil {
 			t.Fatal(err)
 		}
 		s.boot(2)
-		s.wantOut(2, 0, 1)
-		s.rejoin(2)
+		s.wantOut(0, 1)
+		s.rejoin()
 		s.wantAllAdmitted()
 	})
 }
@@ -206,14 +209,14 @@ func TestRejoinClearsOwnListOfForgottenHosts(t *testing.T) {
 		s.boot(2)
 		s.forget(0, 2)
 		s.forget(1, 2)
-		s.rejoin(2)
+		s.rejoin()
 		if list := s.hosts[2].exclusions(); len(list) != 2 {
 			t.Fatalf("no host has answered, and the list is %v", list)
 		}
 		s.boot(0)
 		s.boot(1)
 		waittest.Until(t, "the host is a member again", func() bool {
-			s.rejoin(2)
+			s.rejoin()
 			return s.hosts[0].sees(5, s.hosts[2], 2) && s.hosts[1].sees(5, s.hosts[2], 2)
 		})
 		s.wantAllAdmitted()

@@ -132,6 +132,8 @@ func (s *watchSocket) attach(filter []unix.SockFilter) (err error) {
 // read reports frames until the socket is closed.
 func (s *watchSocket) read(report func(datapath.Claim)) {
 	defer close(s.ended)
+	pace := time.NewTicker(watchInterval)
+	defer pace.Stop()
 	conn, closed := s.file.SyscallConn()
 	packet := make([]byte, announcementLen)
 	for closed == nil {
@@ -149,7 +151,7 @@ func (s *watchSocket) read(report func(datapath.Claim)) {
 				report(c)
 			}
 		}
-		time.Sleep(watchInterval)
+		<-pace.C
 	}
 }
 

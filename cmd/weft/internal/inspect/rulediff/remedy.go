@@ -88,12 +88,12 @@ func (c *comparison) copyFromDockersChain(x finding) (advice, command string) {
 		return move + ", below the rules that set its mark", ""
 	}
 	onlyForFilter := func(r *rule) bool { return r.jumpTo != nil || r.verdict == unknown }
-	fitsMangle := !slices.ContainsFunc(rules, onlyForFilter) && !mayAccept(users.rules, deepestJump)
+	fitsMangle := !slices.ContainsFunc(rules, onlyForFilter) && !mayAccept(users.rules)
 	fitsUserChain := !slices.ContainsFunc(users.rules, func(r *rule) bool { return r.verdict == goTo || r.verdict == back && len(r.conditions) > 0 })
 	var commands []string
 	for i, r := range rules {
 		switch {
-		case fitsMangle && (!fitsUserChain || mayAccept(rules, deepestJump)):
+		case fitsMangle && (!fitsUserChain || mayAccept(rules)):
 			commands = append(commands, shellLine(append([]string{t.program, "-t", "mangle", "-A", "FORWARD"}, dropInsteadOfReject(c.copyForWeft(r))...)...))
 		case fitsUserChain:
 			commands = append(commands, shellLine(append(appendToUserChain(users, i), c.copyForWeft(r)...)...))
@@ -131,8 +131,8 @@ func marksInOtherChainOfDockers(given *chain) bool {
 }
 
 // mayAccept reports whether any of the rules accepts, or leads to one that does.
-func mayAccept(rules []*rule, depth int) bool {
-	return leadsTo(rules, depth, func(r *rule) bool { return r.verdict == accept })
+func mayAccept(rules []*rule) bool {
+	return leadsTo(rules, deepestJump, func(r *rule) bool { return r.verdict == accept })
 }
 
 // leadsTo reports whether any of the rules is a wanted one, or jumps to a chain that leads to one.
@@ -160,7 +160,7 @@ func copyFromForward(x finding) (advice, command string) {
 	if r.verdict != drop || r.chain != x.base {
 		return move, ""
 	}
-	isException := func(above *rule) bool { return above.owner == administrator && mayAccept([]*rule{above}, deepestJump) }
+	isException := func(above *rule) bool { return above.owner == administrator && mayAccept([]*rule{above}) }
 	if slices.ContainsFunc(r.chain.rules[:slices.Index(r.chain.rules, r)], isException) {
 		return move, ""
 	}

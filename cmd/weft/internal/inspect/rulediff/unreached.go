@@ -27,7 +27,7 @@ func (f *Firewall) UnreachedDrops() (list []UnreachedDrop) {
 		rs := f.newRuleset(fam, "")
 		hasExceptions := false
 		for _, r := range t.chain(userChain).rules {
-			hasExceptions = hasExceptions || r.verdict == back || mayAccept([]*rule{r}, deepestJump)
+			hasExceptions = hasExceptions || r.verdict == back || mayAccept([]*rule{r})
 			if r.verdict != drop {
 				continue
 			}

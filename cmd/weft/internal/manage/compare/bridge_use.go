@@ -18,9 +18,9 @@ type bridgeUse struct {
 
 // bridgePort is the interface of a container on a bridge network.
 type bridgePort struct {
-	container, service string
-	endpoint           engine.Endpoint
-	added, automatic   []netip.Addr
+	container        string
+	endpoint         engine.Endpoint
+	added, automatic []netip.Addr
 }
 
 // keeps reports whether the container has an address after a move too, because Docker does not choose it.

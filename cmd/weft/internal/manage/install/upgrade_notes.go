@@ -16,7 +16,7 @@ import (
 func (in Installation) AnnounceUpgrade(ctx context.Context, plugin *engine.Managed) error {
 	config, err := in.bundleConfig()
 	if err != nil {
-		return nil // The upgrade reports it.
+		return err
 	}
 	installed := versionNumber(plugin.Config)
 	if !upgradenotes.Concerns(installed, versionNumber(config)) {

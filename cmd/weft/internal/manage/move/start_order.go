@@ -63,7 +63,7 @@ func (j journal) usersEndpoints(c engine.Container) (list []engine.Endpoint) {
 	m := j.memberOf(c)
 	for _, r := range j.Networks {
 		if _, attached := m.Endpoints[r.name()]; attached {
-			list = append(list, j.endpointOn(target{network: network{Name: r.name(), Settings: r.From.Settings}}, m))
+			list = append(list, j.endpointOn(target{Name: r.name(), Settings: r.From.Settings}, m))
 		}
 	}
 	return list

@@ -28,7 +28,7 @@ func (p *Plan) targets(forward bool) (list []target) {
 	for _, m := range p.move.Members {
 		for _, name := range m.networks() {
 			if !slices.ContainsFunc(list, func(t target) bool { return t.Name == name }) {
-				list = append(list, target{network: network{Name: name}, forward: forward, stays: true})
+				list = append(list, target{Name: name, forward: forward, stays: true})
 			}
 		}
 	}

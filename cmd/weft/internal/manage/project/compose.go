@@ -80,14 +80,14 @@ const allProfiles = "*"
 
 // configCommand returns Compose's config for all services that count. It names them instead of their profiles, which
 // may have further services that Compose cannot read.
-func (c compose) configCommand(flags ...string) compose {
+func (c compose) configCommand() compose {
 	if len(c.services) == 0 {
 		c = c.with("--profile", allProfiles)
 	}
 	if dockerversion.Parse(c.version).AtLeast(5, 8, 0) { // It leaves out the networks that only jobs use.
 		c = c.with("--all-resources")
 	}
-	return c.with("config").with(flags...).with(c.services...)
+	return c.with("config").with(c.services...)
 }
 
 // config has Compose resolve the project.
