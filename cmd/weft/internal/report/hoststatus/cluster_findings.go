@@ -10,6 +10,7 @@ import (
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/terminal"
 	"github.com/weftnet/weft/overlay"
 )
 
@@ -63,8 +64,8 @@ func (d Host) forgotten() []health.Finding {
 	}
 	for _, e := range d.Endpoints {
 		onOverlay := slices.ContainsFunc(d.Networks, func(n status.Network) bool { return n.ID == e.Network && n.VNI != 0 })
-		if onOverlay && e.Container != "" {
-			containers = append(containers, e.Container)
+		if onOverlay {
+			containers = append(containers, cmp.Or(e.Container, "endpoint "+terminal.Short(e.ID)))
 		}
 	}
 	f := health.HostForgotten.Of("", "by %s", strings.Join(hosts, ", "))
