@@ -104,6 +104,9 @@ func TestCopyThatStartedWithoutCarrierGivesWayAndReturns(t *testing.T) {
 		w.run(w.two)
 		w.setPort(w.two, "up")
 		w.awaitFinding(w.two, "container-gave-way", harness.CardMAC(harness.Host4), "docker stop two")
+		if out, _ := explain(w.t, w.two, "two", harness.Client4+":80"); !strings.Contains(out, ":80: two is cut off from the LAN") {
+			w.t.Errorf("explain names another cause: %s", out)
+		}
 		w.clientSees(w.one)
 		w.awaitFinding(w.one, "")
 

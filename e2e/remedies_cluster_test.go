@@ -41,7 +41,7 @@ var twoHostCases = []remedyCase{
 		finding: "host-forgotten",
 		setUp:   startOnOverlay, fault: forgetFirstHost,
 		says:  []string{"first remove"},
-		types: []string{"weft cluster join --again"},
+		first: toolsSayForgotten, types: []string{"weft cluster join --again"},
 		check: overlayCarries,
 	},
 	{
@@ -118,6 +118,12 @@ func forgetFirstHost(u *siteUser) {
 	u.hosts[1].AwaitPeerState(u.t, "host1", "unreachable")
 	u.at(1).runs("weft cluster forget host1")
 	u.runs("docker plugin enable weft")
+}
+
+// toolsSayForgotten checks that doctor lists the first host's container, and that explain names the cause.
+func toolsSayForgotten(u *siteUser) {
+	u.runs("weft doctor | grep 'on overlay networks: container web'")
+	u.runs("weft explain web " + u.hosts[1].Address(u.t, "db", "blue") + ":80 | grep 'has forgotten this host'")
 }
 
 // cloneSecondHost makes the first host a clone that weft cannot recognize, as neither host has a board.

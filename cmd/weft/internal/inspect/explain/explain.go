@@ -63,6 +63,7 @@ func Explain(f Facts) Answer {
 			break
 		}
 	}
+	w.blameCopy()
 	w.blameWaitingPort()
 	w.blameSimilarPort()
 	w.blameRejectingRoute()

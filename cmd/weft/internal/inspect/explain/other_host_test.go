@@ -1,6 +1,7 @@
 package explain
 
 import (
+	"context"
 	"net/netip"
 	"strings"
 	"testing"
@@ -103,6 +104,20 @@ func TestSenderOfAnotherHostIsFoundByName(t *testing.T) {
 	for from, want := range map[string]string{"db": addr2.String(), "web": "web", "host": "host", "nobody": "nobody"} {
 		if got := src.withRemoteSender(Question{From: from, To: "web"}).From; got != want {
 			t.Errorf("%s became %s, want %s", from, got, want)
+		}
+	}
+}
+
+func TestForgottenHostIsNotBlamedOnTheTunnel(t *testing.T) {
+	c := collector{Facts: acrossOverlay("policy=open")}
+	c.Peers = []cluster.Peer{{ID: "id2", Name: "h2", Networks: []uint32{40}}}
+	c.probeTunnel = func(context.Context, uint32, string) cluster.TunnelProbe { return cluster.TunnelProbe{} }
+	for id, want := range map[string]health.Code{"id2": health.HostForgotten, "id3": NoAnswerElsewhere} {
+		c.clusterWarnings = []cluster.Warning{{ID: id, Forgotten: true}}
+		c.blockedTunnel = nil
+		c.checkTunnel(t.Context())
+		if a := Explain(c.Facts); a.Code != want {
+			t.Errorf("forgotten by %s: %s: %s", id, a.Code, a.Why)
 		}
 	}
 }

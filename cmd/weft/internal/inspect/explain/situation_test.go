@@ -84,3 +84,16 @@ func TestProjectIsRecreatedWithItsOwnCompose(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestContainerThatGaveWayIsTheCause(t *testing.T) {
+	for _, name := range []string{"a", "b"} {
+		f := facts()
+		f.Outcome = nettrace.Silent
+		f.From.View.Route.Via = far
+		f.From.View.Neighbors = []nettrace.Neighbor{{Link: 2, Addr: far, Failed: true}}
+		f.Endpoints = []status.Endpoint{{ID: name, Conflicts: []status.Conflict{{Copy: true, GaveWay: true}}}}
+		if a := Explain(f); a.Minimal() != "container-gave-way "+name || !strings.HasSuffix(a.Do, "docker stop "+name) {
+			t.Errorf("%s: %s: %s", name, a.Minimal(), a.Do)
+		}
+	}
+}

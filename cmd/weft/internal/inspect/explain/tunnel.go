@@ -101,13 +101,18 @@ func (c *collector) tunnelBetweenSides() (t tunnel, peer cluster.Peer, ok bool) 
 	return t, peer, false
 }
 
-// checkTunnel probes the tunnel between both sides, if there is one.
+// checkTunnel probes the tunnel between both sides, if there is one. A host that has forgotten this one has no tunnel.
 func (c *collector) checkTunnel(ctx context.Context) {
 	t, peer, ok := c.tunnelBetweenSides()
 	if !ok {
 		return
 	}
 	_, remote := c.localAndRemote()
+	if slices.ContainsFunc(c.clusterWarnings, func(w cluster.Warning) bool { return w.Forgotten && w.ID == peer.ID }) {
+		why := fmt.Sprintf("host %s, which has %s, has forgotten this host", terminal.Word(peer.Name), remote.Name)
+		c.blockedTunnel = &cause{health.HostForgotten, terminal.Word(peer.Name), why, cluster.ForgottenRemedy}
+		return
+	}
 	if why, do, blocked := t.diagnose(ctx, t.probe(ctx)); blocked {
 		c.blockedTunnel = new(tunnelCause(peer.Name, remote, why, do))
 	}
