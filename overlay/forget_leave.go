@@ -62,6 +62,9 @@ func (c *Cluster) Rejoin(ctx context.Context) error {
 	if m := c.membership(); m != nil {
 		return m.Rejoin(ctx)
 	}
+	if !c.c.Swarm && !c.keyPending() && !c.Clustered() {
+		return errors.New("this host is in no cluster; it needs the token of another host: weft cluster join TOKEN")
+	}
 	return nil
 }
 

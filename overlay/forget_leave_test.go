@@ -2,6 +2,7 @@ package overlay
 
 import (
 	"context"
+	"strings"
 	"testing"
 )
 
@@ -54,5 +55,16 @@ func TestCrashBeforeDepartureKeepsTheKey(t *testing.T) {
 	}
 	if !b.c.Clustered() {
 		t.Error("the next process cannot repeat the departure")
+	}
+}
+
+func TestRejoinWithoutClusterAsksForToken(t *testing.T) {
+	t.Parallel()
+	c := newFakeHost(t).c
+	if _, err := c.Leave(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Rejoin(t.Context()); err == nil || !strings.Contains(err.Error(), "in no cluster") {
+		t.Errorf("got %v", err)
 	}
 }

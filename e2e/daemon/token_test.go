@@ -77,6 +77,9 @@ func TestHostsJoinByToken(t *testing.T) {
 		}
 		return nil
 	})
+	if code, _, errs := forget(); code != 1 || !strings.Contains(errs, "forgotten already") {
+		t.Errorf("forget it again: exit code %d, %q", code, errs)
+	}
 	if peers := statusOf(t, hosts[0].Plugin).Cluster.Peers; len(peers) != 1 {
 		t.Errorf("after one was removed: %+v", peers)
 	}

@@ -136,7 +136,7 @@ func (g *Gossip) forgettable(host string) (map[string]knownHost, error) {
 	case len(atSeeds) == 0 && (host == g.name || host == g.id || addr == g.bind.Addr()):
 		return nil, fmt.Errorf("forget %s: that is this host; run the command on the others once this host is off", host)
 	case len(atSeeds) == 0:
-		return nil, fmt.Errorf("forget %s: no such host; those that are missing: %s", host, cmp.Or(strings.Join(missing, ", "), "none"))
+		return nil, fmt.Errorf("forget %s: no such host, or it is forgotten already; those that are missing: %s", host, cmp.Or(strings.Join(missing, ", "), "none"))
 	}
 	return gone, nil
 }

@@ -60,7 +60,8 @@ func Await(ctx context.Context, socket string, token overlay.JoinConfig, rejoin 
 		case excluding >= 0:
 			return Result{}, fmt.Errorf("not joined: %s has not admitted this host yet; repeat the command", status.Cluster.Warnings[excluding].Peer)
 		case len(token.Peers) == 0:
-			return Result{}, errors.New("not joined: no other host answers; see weft doctor")
+			return Result{}, errors.New("not joined yet: no other host answers. One that returns may admit this host at once; " +
+				"repeat the command if `weft doctor` then says that this host is forgotten")
 		}
 		peer := token.Peers[0]
 		return Result{}, fmt.Errorf("not joined: %s", cause(peer, status.Cluster.Warnings, dial(ctx, peer)))

@@ -1,8 +1,11 @@
 package join
 
 import (
+	"io"
 	"net"
+	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -29,6 +32,26 @@ func TestParseTokenRefusesPartsWithoutShowingThem(t *testing.T) {
 		if _, err := ParseToken([]byte(text)); err == nil || strings.Contains(err.Error(), "abab") {
 			t.Errorf("%q: %v", text, err)
 		}
+	}
+}
+
+func TestParseTokenSaysThatNoneWasGiven(t *testing.T) {
+	if _, err := ParseToken([]byte("\n")); err == nil || !strings.Contains(err.Error(), "no token was given") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestFailedRejoinSaysThatItMayStillTakeEffect(t *testing.T) {
+	socket := filepath.Join(t.TempDir(), "admin.sock")
+	listener, err := net.Listen("unix", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	alone := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") })}
+	go func() { _ = alone.Serve(listener) }()
+	t.Cleanup(func() { _ = alone.Close() })
+	if _, err := Await(t.Context(), socket, overlay.JoinConfig{}, true, 0); err == nil || !strings.Contains(err.Error(), "may admit this host") {
+		t.Errorf("got %v", err)
 	}
 }
 

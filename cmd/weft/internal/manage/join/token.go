@@ -19,6 +19,9 @@ func ParseToken(data []byte) (overlay.JoinConfig, error) {
 	if err != nil {
 		return overlay.JoinConfig{}, fmt.Errorf("read the token: %w", err)
 	}
+	if strings.TrimSpace(string(text)) == "" {
+		return overlay.JoinConfig{}, errors.New("cluster join: no token was given; add the line that `weft cluster token` prints on a host of the cluster")
+	}
 	var tokens []overlay.JoinConfig
 	for line := range strings.Lines(string(text)) {
 		const padding = " \t\r\n\"'"
