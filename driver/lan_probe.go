@@ -135,8 +135,7 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 		if name := d.ownAddress(ctx, a); name != "" {
 			return fmt.Errorf("address %s is this host's own, on %s; "+errtext.ChooseAnother, a, name)
 		}
-		err = fmt.Errorf("address %s: used on the LAN by %s (%s); "+errtext.ChooseAnother+", or give that device another", a, holder, link)
-		return allocation.InUseError{MAC: holder, Err: err}
+		return allocation.InUseError{MAC: holder, Err: usedOnLANError(a, holder, link)}
 	}
 	if ctx.Err() != nil {
 		return probeTimeoutError(ctx, a)
@@ -151,6 +150,17 @@ func (d *Driver) probeAddress(ctx context.Context, n *network, a netip.Addr) err
 	deleteExpiredProbes(n.probed, d.now())
 	n.probed[a] = d.now()
 	return nil
+}
+
+// usedOnLANError returns the error for an address that a probe has found taken. A MAC address that is derived from the
+// address belongs to a container.
+func usedOnLANError(a netip.Addr, holder datapath.MAC, link string) error {
+	derived := record.EndpointMACs("", []netip.Prefix{netip.PrefixFrom(a, a.BitLen())})
+	if slices.Contains(derived, holder) {
+		return fmt.Errorf("address %s: used on the LAN by "+errtext.ContainerOnOtherHost+", %s (%s); "+
+			"stop one of the two, or if they are different services, "+errtext.ChooseAnother+" address", a, holder, link)
+	}
+	return fmt.Errorf("address %s: used on the LAN by %s (%s); "+errtext.ChooseAnother+", or give that device another", a, holder, link)
 }
 
 // sendProbe sends as much of a probe as must come before the container's start. The address of a swarm's task always

@@ -209,3 +209,9 @@ func TestProbeWithoutTimeIsRefusedOrDeferredButNeverSkipped(t *testing.T) {
 		t.Error("the deferred probe has lost its place in the queue")
 	}
 }
+
+func TestAddressAtItsDerivedMACBelongsToContainerOnAnotherHost(t *testing.T) {
+	p := newProbeRig(t, net1)
+	p.host.holders[probedAddress.Addr()] = datapath.MAC{0x02, 0x42, 10, 1, 0, 2}
+	p.refused("CreateEndpoint", createEndpoint(net1, ep1, probedAddress.String(), ""), "a container on another host")
+}

@@ -13,6 +13,8 @@ const (
 	ChooseAnotherHostPort = ChooseAnother + " host port"
 	// InUse follows an address that is taken.
 	InUse = "is in use"
+	// ContainerOnOtherHost has an address on the LAN, and may be a copy of the container that starts.
+	ContainerOnOtherHost = "a container on another host"
 	// NeedsNoPorts begins the error about a LAN container whose host port is taken.
 	NeedsNoPorts = "a LAN container needs no -p"
 	// PublishedFor precedes the address and the port of the container that has a host port.

@@ -189,6 +189,9 @@ func (f Facts) startAdvice(c engine.Container) string {
 		return "create it again without -p (Compose: ports), which a LAN container does not need; or, " + portIsFree + command
 	case strings.Contains(message, errtext.ChooseAnotherHostPort):
 		return portIsFree + command
+	case strings.Contains(message, errtext.ContainerOnOtherHost): // With any free address, the service could run twice.
+		return "if that container is a copy of this one, leave this one down, or stop the copy and then: " + command +
+			"; otherwise, give one of them another address"
 	case !f.causedByWeft(message): // The user may have given the container up.
 		return ifWanted + command
 	}

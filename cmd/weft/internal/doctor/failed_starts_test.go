@@ -92,6 +92,11 @@ func TestTakenFixedAddressGetsMoreThanAnotherStart(t *testing.T) {
 	for _, c := range []struct{ message, mac, want string }{
 		{"address 10.0.0.5 of pool 10.0.0.0/24 is in use: next free is 10.0.0.6", "", reconnect + rest},
 		{"address 10.0.0.5 is this host's own, on lan0; choose another", "02:00:00:00:00:01", rest},
+		{
+			"address 10.0.0.5: used on the LAN by a container on another host, 02:42:0a:00:00:05 (lan0); choose another address", "",
+			"if that container is a copy of this one, leave this one down, or stop the copy and then: docker start web; " +
+				"otherwise, give one of them another address",
+		},
 		{"address 10.0.0.50 of pool 10.0.0.0/24 is in use: next free is 10.0.0.6", "", "docker start web"},
 	} {
 		stopped := failedContainer("IpamDriver.RequestAddress: "+c.message, true)
