@@ -11,7 +11,7 @@ import (
 // These match the iptables rules that Docker writes. A chain of Docker's proves nothing, because administrators add
 // their rules there too.
 //
-// Upstream: Docker 29.6.0: daemon/libnetwork/drivers/bridge/internal/iptabler; seen on Docker 20.10.24.
+// Upstream: Docker 29.10.2: daemon/libnetwork/drivers/bridge/internal/iptabler; seen on Docker 20.10.24.
 var (
 	// dockersGeneralRule matches those that need not name one of Docker's bridges.
 	dockersGeneralRule = anyRule(
@@ -27,6 +27,8 @@ var (
 		`DOCKER (-d \S+ )?! -i \S+ -o \S+ (-p \w+ -m \w+ --dport \d+ )?-j ACCEPT`,
 		`DOCKER ! -i \S+ -o \S+ -j DROP`,
 		`DOCKER -o \S+ -p (icmp|ipv6-icmp) -j ACCEPT`,
+		`DOCKER -d \S+ -i \S+ -o \S+ -p \w+ -m \w+ --dport \d+ -m conntrack ! --ctorigdst \S+ -j ACCEPT`,
+		`DOCKER -i \S+ -o \S+ -p ipv6-icmp -m icmp6 --icmpv6-type 13[56] -j ACCEPT`,
 		`DOCKER -i \S+ -j RETURN`,
 		`DOCKER (! -s fe80::/10 )?(-d \S+ )?(! -s fe80::/10 )?! -i \S+ -p \w+ -m \w+ --dport \d+ -j DNAT --to-destination \S+`,
 		`(FORWARD|DOCKER-BRIDGE) -o \S+ -j DOCKER`,
