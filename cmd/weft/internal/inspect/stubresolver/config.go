@@ -37,7 +37,11 @@ type Config struct {
 
 var upstreamsComment = lazyregexp.New(`(?m)^# ExtServers: \[(.*)\]`)
 
-const noUpstreamsComment = "# NO EXTERNAL NAMESERVERS DEFINED"
+// noUpstreamsComment has two forms. Since 29.10, Docker falls back to the host's loopback addresses. It uses the same
+// words where it falls back to public servers.
+//
+// Upstream: Docker 29.10.2: daemon/libnetwork/internal/resolvconf/resolvconf.go, TransformForIntNS.
+var noUpstreamsComment = lazyregexp.New(`# NO EXTERNAL NAMESERVERS DEFINED|# Used default nameservers\.\n# ExtServers: \[host\(127\.0\.0\.1\)`)
 
 // Read reads a hosts file and a resolv.conf.
 func Read(hostsPath, resolvConfPath string) (Config, error) {
@@ -61,7 +65,7 @@ func ReadResolvConf(resolvConfPath string) (c Config, err error) {
 	}
 	c.search.Search = c.search.Search[:min(len(c.search.Search), maxSearchDomains)]
 	c.Servers = ParseServers(c.search.Servers)
-	c.NoUpstreams = strings.Contains(text, noUpstreamsComment)
+	c.NoUpstreams = noUpstreamsComment().MatchString(text)
 	if m := upstreamsComment().FindStringSubmatch(text); m != nil {
 		c.Upstreams = ParseServers(strings.Fields(m[1]))
 		c.forwarded = ParseServers(strings.Fields(strings.NewReplacer("host(", "", ")", "").Replace(m[1])))

@@ -96,6 +96,20 @@ func TestUpstreamsOmitServersThatDockerQueriesFromTheHost(t *testing.T) {
 	}
 }
 
+func TestMissingUpstreamsAreReadFromDockersComments(t *testing.T) {
+	for comments, want := range map[string]bool{
+		"# NO EXTERNAL NAMESERVERS DEFINED\n":                                      true,
+		"# Used default nameservers.\n# ExtServers: [host(127.0.0.1) host(::1)]\n": true,
+		"# Used default nameservers.\n# ExtServers: [8.8.8.8 8.8.4.4]\n":           false,
+		"# ExtServers: [host(127.0.0.1)]\n":                                        false,
+	} {
+		c, err := ReadResolvConf(writeFile(t, "nameserver 127.0.0.11\n"+comments))
+		if err != nil || c.NoUpstreams != want {
+			t.Errorf("%q: got %t, %v", comments, c.NoUpstreams, err)
+		}
+	}
+}
+
 func TestReadRejectsLargeAndIrregularFiles(t *testing.T) {
 	fifo := filepath.Join(t.TempDir(), "fifo")
 	if err := unix.Mkfifo(fifo, 0o600); err != nil {
