@@ -177,7 +177,7 @@ func TestMigrateKeepsContainersThroughKillUndoAndRollback(t *testing.T) {
 	p.migrate(t, "--undo --yes", "resolve as before: db, web\n", "<nil>")
 	check("bridge", "compose.yaml")
 
-	p.write(t, "compose.override.yaml", "services: {}\n")
+	p.write(t, "compose.override.yaml", "services: {db: {}}\n")
 	p.failingOnWeft(t).migrate(t, "--yes", "write compose.weft.yaml", "Undoing the steps above", "exit status 1")
 	check("bridge", "compose.override.yaml, compose.yaml")
 	if harness.Nightly(t.Name() + ": the rollback of a run that was killed") {

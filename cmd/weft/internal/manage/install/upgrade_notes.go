@@ -16,7 +16,7 @@ import (
 func (in Installation) AnnounceUpgrade(ctx context.Context, plugin *engine.Managed) error {
 	config, err := in.bundleConfig()
 	if err != nil {
-		return err
+		return nil //nolint:nilerr // The upgrade reports it, with advice.
 	}
 	installed := versionNumber(plugin.Config)
 	if !upgradenotes.Concerns(installed, versionNumber(config)) {
