@@ -83,6 +83,14 @@ func (w watchedLAN) clientSees(e *harness.Engine) {
 	}
 }
 
+// stopOf returns the advice to stop a host's container. Before Docker 29, the plugin does not learn the name.
+func stopOf(e *harness.Engine) string {
+	if harness.Suite.Version.Major < 29 {
+		return "docker stop CONTAINER"
+	}
+	return "docker stop " + e.Name
+}
+
 func onMacvlanAndBridge(t *testing.T, test func(watchedLAN)) {
 	t.Helper()
 	for name, onBridge := range map[string]bool{"macvlan": false, "bridge": true} {
@@ -103,7 +111,7 @@ func TestCopyThatStartedWithoutCarrierGivesWayAndReturns(t *testing.T) {
 		w.setPort(w.two, "down")
 		w.run(w.two)
 		w.setPort(w.two, "up")
-		w.awaitFinding(w.two, "container-gave-way", harness.CardMAC(harness.Host4), "docker stop two")
+		w.awaitFinding(w.two, "container-gave-way", harness.CardMAC(harness.Host4), stopOf(w.two))
 		if out, _ := explain(w.t, w.two, "two", harness.Client4+":80"); !strings.Contains(out, ":80: two is cut off from the LAN") {
 			w.t.Errorf("explain names another cause: %s", out)
 		}
@@ -141,7 +149,7 @@ func TestCopiesThatStartedWithCarrierAreBothReportedAndNeitherIsCutOff(t *testin
 			return strings.Contains(out, `"copy": true`)
 		})
 		w.awaitFinding(w.one, "container-runs-twice", harness.CardMAC(harness.Second4))
-		w.awaitFinding(w.two, "container-runs-twice", harness.CardMAC(harness.Host4), "docker stop two")
+		w.awaitFinding(w.two, "container-runs-twice", harness.CardMAC(harness.Host4), stopOf(w.two))
 
 		w.two.Must(w.t, "stop", "-t", "0", "two")
 		w.awaitFinding(w.one, "")
