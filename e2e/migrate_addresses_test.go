@@ -32,6 +32,7 @@ var sendersProject = fmt.Sprintf(`services:
     hostname: vpn
     cap_add: [NET_ADMIN]
     networks: [default]
+    depends_on: [web]
 networks:
   default:
     enable_ipv6: true

@@ -22,6 +22,7 @@ services:
   two:
     <<: *member
     container_name: two
+    depends_on: [one]
 `
 
 //tier:older-engines a label for Traefik with Compose 1

@@ -72,6 +72,7 @@ func (p composeProject) interfering(t *testing.T, command string) composeProject
 }
 
 // failingOnWeft returns the project with a docker command that starts no container while a network is on weft.
+// Containers that start at once do not pass that command, so one must start alone.
 func (p composeProject) failingOnWeft(t *testing.T) composeProject {
 	t.Helper()
 	return p.intercepting(t, "'start '*", "docker network ls --format {{.Driver}} | grep -q weft && exit 1")

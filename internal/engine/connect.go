@@ -35,6 +35,14 @@ func (c Client) Connect(ctx context.Context, container string, e Endpoint) error
 	return err
 }
 
+// Start starts a container. One that runs already is no error.
+func (c Client) Start(ctx context.Context, container string) error {
+	client := c.openSlow(newestAPI).client
+	defer client.CloseIdleConnections()
+	_, err := call(ctx, client, http.MethodPost, "/containers/"+url.PathEscape(container)+"/start", nil)
+	return err
+}
+
 func (e Endpoint) connectRequest(container string) (path string, body []byte) {
 	settings := struct {
 		IPAMConfig     FixedAddresses    `json:",omitzero"`

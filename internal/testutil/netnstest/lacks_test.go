@@ -153,6 +153,8 @@ func TestOnlyApprovedFilesSkipTests(t *testing.T) {
 		"e2e/network_update_members_test.go":           "one case cannot use the Compose of Docker 26, and make test-all runs it with 29",
 		"e2e/migrate_startable_test.go":                "older versions of Compose lack parts of the specification, and make nightly runs it with 29",
 		"e2e/stock_firewalls_test.go":                  "the nftables backend needs Docker 29, with which make nightly runs it",
+		"e2e/compose_edits_test.go":                    "one case needs the Compose of Docker 28 or later, and make test-all runs it with 29",
+		"e2e/probes_test.go":                           "it needs Docker 29, with which make nightly runs it",
 		"e2e/internal/harness/tier.go":                 "make nightly or make soak runs it",
 	}
 	skip := regexp.MustCompile(`\b(t|tb|b)\.Skip(f|Now)?\(`)

@@ -3,6 +3,7 @@ package move
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -91,6 +92,9 @@ func (p *Plan) connectSteps(t target, m member) []steps.Step {
 	shown := wanted
 	shown.Aliases = slices.Compact(slices.Clone(wanted.Aliases)) // Compose repeats a name that container and service share.
 	connect.Line = client.ConnectStep(m.Name, shown).Line
+	if p.move.Task != nil && !t.stays { // A whole project is down, and Docker's command takes ten times as long as its API.
+		connect.Do = func(ctx context.Context) error { return p.connectByAPI(ctx, m, wanted) }
+	}
 	present := p.lastSeen[m.ID].Endpoint(t.Name)
 	attached := present.NetworkName != ""
 	switch {
@@ -100,6 +104,13 @@ func (p *Plan) connectSteps(t target, m member) []steps.Step {
 		return []steps.Step{connect}
 	}
 	return []steps.Step{client.Step("network", "disconnect", t.Name, m.Name), connect}
+}
+
+func (p *Plan) connectByAPI(ctx context.Context, m member, e engine.Endpoint) error {
+	if err := p.options.Docker.Connect(context.WithoutCancel(ctx), m.Name, e); err != nil {
+		return fmt.Errorf("connect %s to %s: %w", m.Name, e.NetworkName, err)
+	}
+	return nil
 }
 
 // hasStarted reports whether a container has ever run with an endpoint. Until then, it lacks the network's ID.

@@ -112,27 +112,33 @@ const parallelStarts = 16
 
 // dockerStart returns the names of the members that Docker has started, and its reason for refusing another one.
 func (p *Plan) dockerStart(ctx context.Context, members []member) (started []string, failure error) {
-	size := len(members) // One command starts its containers in turn.
-	if p.mayStartAtOnce(members) {
-		size = 1
+	if len(members) > 1 && p.mayStartAtOnce(members) {
+		return p.startAtOnce(ctx, members)
 	}
-	batches := slices.Collect(slices.Chunk(namesOf(members), size))
-	outputs := make([]string, len(batches))
+	out, stderr, err := p.options.Docker.CLI.Outputs(ctx, append([]string{"start"}, namesOf(members)...)...)
+	if err != nil {
+		reason, _, _ := strings.Cut(stderr, "\n")
+		err = fmt.Errorf("%w: %s", err, strings.TrimPrefix(reason, "Error response from daemon: "))
+	}
+	return strings.Fields(string(out)), err
+}
+
+// startAtOnce uses the API. One command would start the containers in turn, and one for each takes as long as a start.
+func (p *Plan) startAtOnce(ctx context.Context, members []member) (started []string, failure error) {
+	started = make([]string, len(members))
 	var group errgroup.Group
 	group.SetLimit(parallelStarts)
-	for i, names := range batches {
+	for i, m := range members {
 		group.Go(func() error {
-			out, stderr, err := p.options.Docker.CLI.Outputs(ctx, append([]string{"start"}, names...)...)
-			outputs[i] = string(out)
-			if err == nil {
-				return nil
+			if err := p.options.Docker.Start(ctx, m.Name); err != nil {
+				return fmt.Errorf("start %s: %w", m.Name, err)
 			}
-			reason, _, _ := strings.Cut(stderr, "\n")
-			return fmt.Errorf("%w: %s", err, strings.TrimPrefix(reason, "Error response from daemon: "))
+			started[i] = m.Name
+			return nil
 		})
 	}
 	failure = group.Wait()
-	return strings.Fields(strings.Join(outputs, "\n")), failure
+	return slices.DeleteFunc(started, func(name string) bool { return name == "" }), failure
 }
 
 // failedMembers returns the members that should run, and did not when they were last seen.
