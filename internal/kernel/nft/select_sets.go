@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/weftnet/weft/internal/datapath"
 	"github.com/weftnet/weft/internal/kernel/nft/ruleset"
@@ -22,7 +23,7 @@ func (f *Firewall) setsAfterLocked(inUse ruleset.Features, more encodedSets, del
 		}
 		sets = f.setsOf(f.rs.Select(inUse), remaining)
 		for _, d := range f.rs.Sets {
-			if d.Attempts != nil && f.sets[d.Name()] { // Its last entries may be unread; see dropExpiredRecordingsLocked.
+			if (d.Attempts != nil || d.Servers) && f.sets[d.Name()] { // Its last entries may be unread; see dropExpiredRecordingsLocked.
 				sets[d.Name()] = true
 			}
 		}
@@ -79,6 +80,12 @@ func (f *Firewall) dropExpiredRecordingsLocked(ctx context.Context) error {
 			return err
 		}
 		if len(entries) == 0 {
+			delete(sets, d.Name())
+		}
+	}
+	hasAttempts := slices.ContainsFunc(f.rs.Sets, func(d ruleset.Set) bool { return d.Attempts != nil && sets[d.Name()] && !used[d.Name()] })
+	for _, d := range f.rs.Sets {
+		if d.Servers && !used[d.Name()] && !hasAttempts {
 			delete(sets, d.Name())
 		}
 	}

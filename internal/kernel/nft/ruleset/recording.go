@@ -73,7 +73,7 @@ func (r recorder) sets() (defs []Set) {
 		add(r.set("client_over", v6), maxOutsideClients, new(datapath.AttemptClientLimited), outsider...)
 		client, server := fieldHost, fieldTo
 		if r == frameRecorder {
-			add(r.set("served", v6), maxAttempts, nil, withPort...)
+			defs = append(defs, Set{Set: datapath.Set(r.set("served", v6)), v6: v6, Key: withPort, Counts: true, size: maxAttempts, Servers: true})
 			if v6 { // the sets of bridge ports serve both families
 				continue
 			}

@@ -79,6 +79,9 @@ type Set struct {
 	Counts bool
 	// Attempts is set for a set with Counts that records connections, and is the kind of its entries.
 	Attempts *datapath.AttemptKind
+	// Servers marks a set with the ports of the recorded servers. Only a new attempt fills it, so it must stay as long as
+	// the attempts do. Otherwise, replies count as requests when the recording resumes.
+	Servers bool
 	// size limits the entries of a set with Counts; 0 means countedPorts.
 	size  uint32
 	Table *nftables.Table
