@@ -20,7 +20,6 @@ type Kind struct {
 // These are the kinds of objects. Containers include the stopped ones.
 var (
 	Containers = Kind{list: "/containers/json", inspect: "/containers/%s/json"}
-	Images     = Kind{list: "/images/json", inspect: "/images/%s/json"}
 	Networks   = Kind{list: "/networks", inspect: "/networks/%s"}
 )
 
