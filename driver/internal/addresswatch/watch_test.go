@@ -36,7 +36,9 @@ type testHost struct {
 	stopped, blocked, muted, silent bool
 	cannotMute, listensForAsked     bool
 	report                          func(datapath.Claim)
-	frames                          int
+	frames, carrierChanges          int
+	rateLimited                     bool // whether announcements get no turn
+	others                          []Container
 }
 
 func newTestLAN(hosts int) *testLAN {
@@ -65,7 +67,8 @@ func (h *testHost) running() []Container {
 		return nil
 	}
 	own := datapath.Mute{Name: "wfh0", Parent: "eth0", MAC: containerMAC}
-	return []Container{{State: h.state, Link: "eth0", Addrs: []netip.Prefix{netip.PrefixFrom(address, 24)}, Silent: h.silent, Own: own}}
+	c := Container{State: h.state, Link: "eth0", Addrs: []netip.Prefix{netip.PrefixFrom(address, 24)}, Silent: h.silent, Own: own}
+	return append([]Container{c}, h.others...)
 }
 
 // pass lets the hosts work for a time.
@@ -97,6 +100,9 @@ func (h *testHost) ProbeOnLAN(_ context.Context, p datapath.Probe) (datapath.MAC
 }
 
 func (h *testHost) AnnounceOnLAN(_ context.Context, x datapath.Announcement) error {
+	if h.rateLimited {
+		return context.DeadlineExceeded
+	}
 	h.frames++
 	for _, other := range h.lan.hosts {
 		if other != h && !h.muted && !h.blocked && !other.blocked {
@@ -106,7 +112,7 @@ func (h *testHost) AnnounceOnLAN(_ context.Context, x datapath.Announcement) err
 	return nil
 }
 
-func (*testHost) CarrierChanges(string) int { return 0 }
+func (h *testHost) CarrierChanges(string) int { return h.carrierChanges }
 
 func (h *testHost) Mute(context.Context, datapath.Mute) error {
 	if h.cannotMute {
@@ -262,6 +268,64 @@ func TestCheckedCopiesAreReportedWithFewFrames(t *testing.T) {
 		l.pass(11 * time.Minute)
 		l.want(t, name+", after a stop", "well", "stopped")
 	}
+}
+
+func TestCopyIsFoundAgainAfterACableWasOut(t *testing.T) {
+	l := newTestLAN(2)
+	unplugged, other := l.hosts[0], l.hosts[1]
+	unplugged.carrierChanges += 2
+	l.pass(time.Minute)
+	if unplugged.frames > 0 {
+		t.Errorf("%d frames before a request", unplugged.frames)
+	}
+	unplugged.hear(datapath.Claim{})
+	l.pass(time.Second)
+	l.want(t, "after the first request", "twice", "twice")
+
+	unplugged.blocked = true // Neither host loses its carrier.
+	l.pass(11 * time.Minute)
+	l.want(t, "while the switches are apart", "well", "well")
+	unplugged.blocked = false
+	other.hear(datapath.Claim{})
+	l.pass(time.Second)
+	l.want(t, "when they are connected again", "twice", "twice")
+}
+
+func TestAnnouncementWithoutATurnIsSentLater(t *testing.T) {
+	l := newTestLAN(2)
+	h := l.hosts[0]
+	h.rateLimited = true
+	h.state.AnnounceWhenAsked()
+	h.hear(datapath.Claim{})
+	l.pass(time.Minute)
+	l.want(t, "while the rate limit is used up", "well", "well")
+	h.rateLimited = false
+	l.pass(time.Second)
+	l.want(t, "afterwards", "twice", "twice")
+}
+
+func TestAddressThatADeviceHasIsNotAnnounced(t *testing.T) {
+	l := newTestLAN(1)
+	h := l.hosts[0]
+	h.state.AnnounceWhenAsked()
+	h.hear(datapath.Claim{MAC: printerMAC})
+	h.hear(datapath.Claim{})
+	l.pass(time.Second)
+	l.want(t, "after the request", "device")
+	if h.frames > 0 {
+		t.Errorf("%d frames", h.frames)
+	}
+}
+
+func TestSecondInterfaceOfAContainerIsNoDevice(t *testing.T) {
+	l := newTestLAN(1)
+	h := l.hosts[0]
+	second := datapath.Mute{Name: "wfh1", Parent: "eth0", MAC: datapath.MAC{2, 0x42, 192, 0, 2, 11}}
+	h.others = []Container{{State: new(State), Link: "eth0", Addrs: []netip.Prefix{netip.PrefixFrom(address.Next(), 24)}, Own: second}}
+	l.pass(time.Second)
+	h.hear(datapath.Claim{MAC: second.MAC})
+	l.pass(time.Second)
+	l.want(t, "after a request from the second interface", "well")
 }
 
 func TestOneSignAloneIsNoProofOfACopy(t *testing.T) {
