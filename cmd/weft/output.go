@@ -5,13 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 	"sigs.k8s.io/yaml"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/layout"
@@ -43,13 +42,8 @@ func (p program) onTerminal() bool { return isTerminal(p.dataOut()) }
 
 // isTerminal reports whether a standard stream is a terminal.
 func isTerminal(stream any) bool {
-	f, ok := stream.(interface{ Stat() (fs.FileInfo, error) })
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	null, _ := os.Stat(os.DevNull) // It is a character device too.
-	return err == nil && info.Mode()&os.ModeCharDevice != 0 && !os.SameFile(info, null)
+	f, ok := stream.(interface{ Fd() uintptr })
+	return ok && term.IsTerminal(int(f.Fd()))
 }
 
 // clear clears the terminal, if there is one.

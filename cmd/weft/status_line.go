@@ -74,5 +74,4 @@ type guardedTerminal struct {
 	file *os.File
 }
 
-func (t guardedTerminal) Fd() uintptr                { return t.file.Fd() }
-func (t guardedTerminal) Stat() (fs.FileInfo, error) { return t.file.Stat() }
+func (t guardedTerminal) Fd() uintptr { return t.file.Fd() }

@@ -269,3 +269,18 @@ func TestNarrowTerminalGetsNoControlCharacters(t *testing.T) {
 		}
 	}
 }
+
+// Under nsenter or chroot, the input can be a /dev/null that is not the file at that path.
+func TestOtherCharacterDevicesAreNoTerminal(t *testing.T) {
+	device, err := os.Open("/dev/zero")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer device.Close()
+	if isTerminal(device) {
+		t.Error("/dev/zero counts as a terminal")
+	}
+	if !isTerminal(terminalWithInput(t, "")) {
+		t.Error("a pseudoterminal does not count as one")
+	}
+}
