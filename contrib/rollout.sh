@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs weft on hosts or upgrades it, one after the other:
-#   contrib/rollout.sh REGISTRY/weft:1.4.0 [KEY=VALUE...] [HOST...]
+#   contrib/rollout.sh REGISTRY/weft:1.5.0 [KEY=VALUE...] [HOST...]
 # A host that has this version and these settings is left alone, so the script
 # may be repeated. It stops at the first host where something fails, after it has
 # returned that host to its earlier version and settings. It reaches HOST as

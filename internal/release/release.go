@@ -11,9 +11,9 @@ import (
 
 // Version is the number of this source. hack/version.sh reads this line, and the description in plugin.json repeats the
 // number.
-const Version = "1.4.0"
+const Version = "1.5.0"
 
-// UnknownCommit is the commit of a build that has no record of it, as after `go install …@v1.4.0`.
+// UnknownCommit is the commit of a build that has no record of it, as after `go install …@v1.5.0`.
 const UnknownCommit = "unknown"
 
 // archiveCommit is replaced with the commit by `git archive`: see .gitattributes.
