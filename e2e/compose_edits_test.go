@@ -49,6 +49,21 @@ func TestPrintedComposeCommandsWorkWithProfilesAndOrphans(t *testing.T) {
 	})
 }
 
+// The containers are older than weft's override, so their labels do not name it.
+func TestAdviceToRecreateWorksWithOverrideProfilesAndOrphans(t *testing.T) {
+	t.Parallel()
+	withEachCompose(t, func(u advisee) {
+		u.needsCompose2()
+		u.writeServices(u.t, "compose.yaml", "services:\n  old: {IMAGE}\n  app: {IMAGE, ports: ['8080:80'], profiles: [web]}\n")
+		u.types("compose --profile web up -d && weft migrate && sed -i s/old:/db:/ compose.yaml")
+		out := u.isRefused("weft network update shop_default --yes -o mtu=1400")
+		u.types(`echo 'networks: {default: {driver_opts: {mtu: "1400"}}}' >>compose.yaml`)
+		u.types("cd / && " + u.advice(out, "services that the files no longer have:"))
+		u.worksOn(harness.Driver)
+		u.reads(u.types("weft network update shop_default --yes -o mtu=1400"), "Nothing to do")
+	})
+}
+
 func TestHooksAndJobsOfNewestComposeAreEdited(t *testing.T) {
 	t.Parallel()
 	harness.OnlyNightly(t, "the newest Compose")

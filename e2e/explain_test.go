@@ -73,7 +73,7 @@ networks:
 		h.Must(t, "network", "connect", "shop_default", "shop-db-1")
 	}
 	resolves(t, commandsIn(t, h.Engine, "shop-web-1"), "db", "127.0.0.11", "NXDOMAIN")
-	explainSays(t, h.Engine, "web", "db:80", "the name db does not resolve", ": docker compose up -d --force-recreate\nexit status 1")
+	explainSays(t, h.Engine, "web", "db:80", "the name db does not resolve", " -p shop up -d --force-recreate\nexit status 1")
 	explainSays(t, h.Engine, "web", "shop-db-1:80", "reaches", "Note:", "--force-recreate\n<nil>")
 	up(harness.Driver, "--force-recreate")
 	explainSays(t, h.Engine, "web", "db:80", "reaches shop-db-1:80.\n<nil>")

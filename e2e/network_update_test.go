@@ -217,7 +217,7 @@ func TestNetworkUpdateAdviceChangesComposeNetwork(t *testing.T) {
 		lines = strings.Replace(lines, "  shop:\n", "  default:\n", 1)
 	}
 	h.write(t, "compose.yaml", services+lines+drivers)
-	if strings.Contains(out, "compose down") {
+	if strings.Contains(out, " down && ") {
 		h.compose(t, "down")
 		h.compose(t, "up", "-d")
 	} else {

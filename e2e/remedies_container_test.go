@@ -228,7 +228,7 @@ var projectCases = []remedyCase{
 			composeFile(twoServices+`networks: {default: {ipam: {driver: "weft:latest"}}}`), shell("docker compose up -d")),
 		says:  []string{"`driver: weft:latest` `driver_opts: {mode: \"bridge\"}`", "except those in volumes"},
 		first: composeFile(twoServices + "networks: {default: {WEFT, driver_opts: {mode: bridge}}}"),
-		types: []string{"docker compose up -d --force-recreate"},
+		types: []string{"cd "},
 	},
 	{
 		finding: "way-out-missing",

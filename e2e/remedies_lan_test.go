@@ -83,7 +83,7 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		setUp: inOrder(needsCompose1, composeUp(composeMacvlan(dockerIPAMWithDHCP))),
 		says:  []string{"`ipam: {driver: \"weft:latest\"}`", "without its IP range", "recreating deletes"},
 		first: composeEdit(composeLAN(", options: {dhcp: lan0}")),
-		types: []string{"docker-compose down"},
+		types: []string{"cd "},
 		check: inOrder(webHasLease("shop_net"), lanReachesWeb("shop_net")),
 	},
 	{

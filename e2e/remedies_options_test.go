@@ -52,7 +52,7 @@ var networkOptionCases = []remedyCase{
 		setUp: inOrder(needsCompose1, composeUp("{"+redTenant+", driver_opts: {deny: web -> db, egress: engine}}")),
 		says:  []string{"`internal: true`", "without the option egress", "recreating deletes"},
 		first: composeEdit("{" + redTenant + ", driver_opts: {deny: web -> db}, internal: true}"),
-		types: []string{"docker-compose down"},
+		types: []string{"cd "},
 		check: shell(`test -z "$(docker exec web ip route | grep default)"`),
 		// No container has the groups of the rule.
 		leaves: []string{"deny-unmatched"},

@@ -10,10 +10,12 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/driver/policy/connections"
 	"github.com/weftnet/weft/internal/admin"
 	"github.com/weftnet/weft/internal/cluster"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/progress"
 	"github.com/weftnet/weft/internal/terminal"
 )
@@ -88,8 +90,9 @@ func (p program) runExplain(ctx context.Context, find func() ([]string, error), 
 		return a, steps.Interrupted(ctx)
 	}
 	installation := installationWith(src.Hosts, a.AdvisedEndpoint, a.ToAddress, a.FromAddress)
-	a.Do = installation.Adapt(a.Do)
-	a.Differs = installation.Adapt(a.Differs)
+	queried := func() *engine.Engine { return src.Engine }
+	a.Do = project.CompleteCommands(installation.Adapt(a.Do), queried)
+	a.Differs = project.CompleteCommands(installation.Adapt(a.Differs), queried)
 	return a, err
 }
 

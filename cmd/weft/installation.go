@@ -2,11 +2,13 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"net/netip"
 	"path/filepath"
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/daemon"
+	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
 	"github.com/weftnet/weft/cmd/weft/internal/report/hoststatus"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
@@ -65,4 +67,15 @@ func installationWith(plugins []hoststatus.Host, addrs ...netip.Addr) remedy.Ins
 		return remedy.Installation{}
 	}
 	return plugins[0].Installation
+}
+
+// withComposeFiles completes the commands of Compose in an error.
+func (p program) withComposeFiles(ctx context.Context, text string) string {
+	return project.CompleteCommands(text, func() *engine.Engine {
+		e, err := p.queryEngine(ctx)
+		if err != nil {
+			return nil
+		}
+		return e
+	})
 }

@@ -152,6 +152,7 @@ func run(ctx context.Context, args []string, p program) int {
 	}
 	line := strings.NewReplacer("\n\nDid you mean this?\n\t", "; did you mean ", "\n\t", " or ").Replace(strings.TrimSpace(err.Error()))
 	line = p.withPagePaths(p.withNames(ctx, withPlainInterrupt(ctx, line)))
+	line = p.withComposeFiles(ctx, line)
 	_, _ = fmt.Fprintf(p.err, "weft: %s\n", terminal.Printable(line))
 	if started && !errors.As(err, new(usageError)) && !errors.As(err, new(explain.QuestionError)) && !errors.As(err, new(settings.InputError)) {
 		return 1

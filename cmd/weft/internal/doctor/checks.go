@@ -41,7 +41,7 @@ func (f Facts) Findings() []health.Finding {
 		list[i].Subject = names.Replace(list[i].Subject)
 	}
 	if f.Engine != nil {
-		f.adviseInYAML(list)
+		f.adviseForCompose(list)
 		known := f.Engine.DisplayNames()
 		for i := range list {
 			list[i].Detail = known.Replace(list[i].Detail)

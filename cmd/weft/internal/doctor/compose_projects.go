@@ -30,7 +30,7 @@ func (f *Facts) ReadProjects(ctx context.Context) error {
 			errs = append(errs, project.CheckFileSizes(labels))
 			continue
 		}
-		p := Project{Project: files}
+		p := Project{Project: files.Among(f.Engine.Containers)}
 		for _, c := range f.Engine.Containers {
 			if c.Project.Name != p.Name {
 				continue

@@ -115,7 +115,7 @@ func (f Facts) bypassAdvice(c engine.Container, network string) string {
 		return advice
 	}
 	internal := "or create that network with --internal, which takes the way out from all its containers"
-	return advice + "; " + compose.NetworkAdvice(internal, f.Engine.ComposeVersions()[network])
+	return advice + "; " + compose.NetworkAdvice(internal, f.networkNamed(network))
 }
 
 // missingGatewayAdvice says how the network of a plugin's finding gets its egress gateway back.

@@ -107,7 +107,7 @@ func TestUnfollowedEngineSettingsAreReported(t *testing.T) {
 			c.change(&f)
 		}
 		list := checkEngineSettings(f)
-		f.adviseInYAML(list)
+		f.adviseForCompose(list)
 		if (len(list) > 0) != (c.want != "") || !strings.Contains(fmt.Sprint(list), c.want) {
 			t.Errorf("case %d, {%s}: found %v, want %q", i, c.config, list, c.want)
 		}

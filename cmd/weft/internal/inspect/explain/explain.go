@@ -228,8 +228,8 @@ func (f *Facts) recreateProjectAdvice(s Side) string {
 			version = n.Labels.ComposeVersion
 		}
 	}
-	return "to recreate the project's containers, " + compose.SaveFiles + ", then type in its directory, with all its Compose files: " +
-		compose.Program(version) + " up -d --force-recreate"
+	return "to recreate the project's containers, " + compose.SaveFiles + ", then run " +
+		compose.InProject(compose.Program(version)+" up -d --force-recreate", s.project)
 }
 
 // detachedServiceCause explains a container of Compose without a network. docker start would leave it so.

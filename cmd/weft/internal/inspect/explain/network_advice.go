@@ -27,7 +27,7 @@ func (f *Facts) engineNetwork(e engine.Endpoint) engine.Network {
 
 // networkAdvice returns advice about an endpoint's network, with YAML in place of flags if Compose created the network.
 func (f *Facts) networkAdvice(e engine.Endpoint, advice string) string {
-	return compose.NetworkAdvice(advice, f.engineNetwork(e).Labels.ComposeVersion)
+	return compose.NetworkAdvice(advice, f.engineNetwork(e))
 }
 
 // changeAdvice says how an endpoint's network gets a flag.

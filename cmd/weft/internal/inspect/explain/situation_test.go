@@ -80,7 +80,7 @@ func TestProjectIsRecreatedWithItsOwnCompose(t *testing.T) {
 	f := factsWithDriver("weft:latest")
 	f.engineNetworks[0].Labels.ComposeProject = "shop"
 	f.engineNetworks[0].Labels.ComposeVersion = "1.29.2"
-	if got := f.recreateProjectAdvice(Side{project: "shop"}); !strings.HasSuffix(got, ": docker-compose up -d --force-recreate") {
+	if got := f.recreateProjectAdvice(Side{project: "shop"}); !strings.Contains(got, "run docker-compose up -d --force-recreate") {
 		t.Errorf("got %q", got)
 	}
 }

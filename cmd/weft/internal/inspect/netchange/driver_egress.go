@@ -19,11 +19,11 @@ func DriverEgressAdvice(e *engine.Engine, own status.Network) string {
 		}
 	}
 	if own.Tenant() != "" {
-		return compose.NetworkAdvice("create network "+n.Name+" again with --internal and without the option egress", n.Labels.ComposeVersion)
+		return compose.NetworkAdvice("create network "+n.Name+" again with --internal and without the option egress", n)
 	}
 	const allowFirst = "allow what must pass, as with `lan -> web tcp 80`; "
 	if own.SubnetOverlaps {
-		return allowFirst + compose.NetworkAdvice("create network "+n.Name+" again with another --subnet", n.Labels.ComposeVersion)
+		return allowFirst + compose.NetworkAdvice("create network "+n.Name+" again with another --subnet", n)
 	}
 	advice := Advice(n, own, Option("egress", "driver"))
 	if own.Options["host_address"] != "" {

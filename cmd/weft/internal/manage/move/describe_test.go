@@ -31,7 +31,7 @@ func TestRefusalsAdviseWhatWorks(t *testing.T) {
 	}
 	c := decode[engine.Container](t, `{"HostConfig":{"NetworkMode":"0123456789abcdef"},"NetworkSettings":{"Networks":{"lan":{}}}}`)
 	c.Project.Name = "lab"
-	if err := planOf(lan, lan).move.checkContainer(c); !strings.Contains(fmt.Sprint(err), "docker compose down (anonymous volumes") {
+	if err := planOf(lan, lan).move.checkContainer(c); !strings.Contains(fmt.Sprint(err), "start empty after these steps: type docker compose down (with the files") {
 		t.Errorf("Compose: got %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/weftnet/weft/cmd/weft/internal/manage/dependents"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/docker"
+	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -30,9 +31,11 @@ func (j journal) checkContainer(c engine.Container) error {
 	case c.State.Paused:
 		return fmt.Errorf("container %s is paused; type: docker unpause %[1]s", c.Name)
 	case byID != "" && c.Project.Name != "": // Compose 2.26 does this for every external network.
+		program := compose.Program(c.Project.Version)
 		return ReconnectError{fmt.Errorf("container %s names the network by its ID, which will change; "+
-			"in the project %s, type docker compose down (anonymous volumes start empty afterwards), this command, and docker compose up -d; "+
-			"or recreate it with Compose 2.40 or later; before a move, see docs/older-engines.md for ports that would open", c.Name, c.Project.Name), c.Name}
+			"anonymous volumes start empty after these steps: type %s; repeat your command in the directory where you typed it; then type %s; "+
+			"or recreate the container with Compose 2.40 or later; before a move, see docs/older-engines.md for ports that would open",
+			c.Name, compose.InProject(program+" down", c.Project.Name), compose.InProject(program+" up -d", c.Project.Name)), c.Name}
 	case byID != "":
 		return fmt.Errorf("container %s names the network by its ID, which will change; create it again with %s", c.Name, steps.Line("--network", byID))
 	}

@@ -55,7 +55,7 @@ func (p *NetworkPlan) composeError(x *handover.Export, n status.Network) error {
 	}
 	return ComposeError{
 		fmt.Errorf("network %s belongs to the Compose project %s; merge the lines above into its file, %s",
-			from.Name, from.Labels[projectLabel], compose.RecreateAdvice(version)),
+			from.Name, from.Labels[projectLabel], compose.RecreateAdvice(from.Labels[projectLabel], version)),
 		strings.Join(lines, "\n"),
 	}
 }

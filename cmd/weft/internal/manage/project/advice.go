@@ -90,13 +90,31 @@ func (p Project) Command(sudo string, flags ...string) string {
 	o.Sudo = sudo
 	o.Files = relativeTo(p.dir, o.Files)
 	o.EnvFiles = relativeTo(p.dir, o.EnvFiles)
-	return steps.Line("cd", p.dir) + " && " + o.migrateCommand(flags...)
+	return p.inDirectory(o.migrateCommand(flags...))
 }
 
-// ComposeCommand returns a command of Compose for the files that the project runs with, to be typed in any directory.
+// ComposeCommand returns a command of Compose for the project as it runs, to be typed in any directory.
 func (p Project) ComposeCommand(program string, args ...string) string {
-	files := repeatFlag("-f", relativeTo(p.dir, p.options.Files))
-	return steps.Line("cd", p.dir) + " && " + steps.Line(program, slices.Concat(files, p.options.projectFlags(), args)...)
+	return p.inDirectory(p.composeLine(program, args...))
+}
+
+// composeLine returns a command of Compose for the project's directory. The labels of containers that a move has kept
+// lack its override, and without that, Compose would put the project back on Docker's drivers.
+func (p Project) composeLine(program string, args ...string) string {
+	files := slices.Clone(p.options.Files)
+	if p.Override != "" && !slices.Contains(files, p.Override) {
+		files = append(files, p.Override)
+	}
+	selection := slices.Concat(
+		repeatFlag("-f", relativeTo(p.dir, files)),
+		p.options.projectFlags(),
+		repeatFlag("--profile", profilesInUse(p.services, p.containers)),
+	)
+	return steps.Line(program, append(selection, args...)...)
+}
+
+func (p Project) inDirectory(command string) string {
+	return steps.Line("cd", p.dir) + " && " + command
 }
 
 func relativeTo(dir string, paths []string) (relative []string) {

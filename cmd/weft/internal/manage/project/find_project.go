@@ -21,6 +21,10 @@ type Project struct {
 	movedTo []string // the drivers in the files that have lines of weft migrate
 	dir     string
 	options Options
+
+	services   map[string]service // These have only their profiles.
+	readWhole  bool               // whether services has those of all files, also of the included ones
+	containers []engine.Container // see [Project.Among]
 }
 
 // CheckFileSizes returns an error if a file of a project is too large for [FindProject].
@@ -49,7 +53,9 @@ func FindProject(c engine.ComposeProject) (p Project, ok bool) {
 	for key, n := range driversIn(files.text) {
 		p.Drivers[key] = n.Driver
 	}
-	userFiles, _ := o.readWithIncludes(files) // Of a project that Compose cannot read, the override still counts.
+	userFiles, err := o.readWithIncludes(files) // Of a project that Compose cannot read, the override still counts.
+	p.services, p.readWhole = servicesIn(userFiles)
+	p.readWhole = p.readWhole && err == nil
 	for _, f := range append(userFiles, userFile{text: files.text}) {
 		text := f.text
 		p.addIPAMOptions(text)
@@ -60,6 +66,33 @@ func FindProject(c engine.ComposeProject) (p Project, ok bool) {
 		}
 	}
 	return p, true
+}
+
+// Among returns the project with its part of a host's containers, which tell the profiles that it runs with.
+func (p Project) Among(all []engine.Container) Project {
+	p.containers = slices.DeleteFunc(slices.Clone(all), func(c engine.Container) bool { return c.Project.Name != p.Name })
+	return p
+}
+
+// servicesIn returns the services and jobs of some files, with only their profiles. whole is false if a file cannot
+// be read whole, or includes one that is not on this host.
+func servicesIn(files []userFile) (services map[string]service, whole bool) {
+	type section map[string]struct{ Profiles []string }
+	isMissing := func(i include) bool { return len(i.Path) == 0 }
+	services = map[string]service{}
+	whole = true
+	for _, f := range files {
+		var file struct{ Services, Jobs section }
+		if !decodeFile(f.text, &file) || slices.ContainsFunc(f.includes, isMissing) {
+			whole = false
+		}
+		for _, defined := range []section{file.Services, file.Jobs} {
+			for name, s := range defined {
+				services[name] = service{Profiles: slices.Concat(services[name].Profiles, s.Profiles)}
+			}
+		}
+	}
+	return services, whole
 }
 
 // addIPAMOptions notes the IPAM options in the text of one file.

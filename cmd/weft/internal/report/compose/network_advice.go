@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/dockerversion"
+	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
@@ -33,11 +34,12 @@ var yamlOfFlags = []struct {
 	{lazyregexp.New(` --ipv6`), `enable_ipv6: true`},
 }
 
-// NetworkAdvice returns advice about a network with YAML in place of flags, and says how to apply it. version is that
-// of the Compose that created the network. If it is empty, the advice stays as it is.
+// NetworkAdvice returns advice about a network with YAML in place of flags, and says how to apply it. Unless
+// Compose has created the network, the advice stays as it is.
 //
 // Advice is written once, with flags, because some comes from the plugin, which does not see a network's labels.
-func NetworkAdvice(advice, version string) string {
+func NetworkAdvice(advice string, n engine.Network) string {
+	version := n.Labels.ComposeVersion
 	if version == "" {
 		return advice
 	}
@@ -54,7 +56,7 @@ func NetworkAdvice(advice, version string) string {
 	if strings.Contains(advice, "--ipam-opt") && DropsIPAMOptions(version) {
 		text += fmt.Sprintf("; Compose %s drops `options`, so those need `weft network create` and `external: true`", version)
 	}
-	return text + "; edit the network in its Compose file, " + RecreateAdvice(version)
+	return text + "; edit the network in its Compose file, " + RecreateAdvice(n.Labels.ComposeProject, version)
 }
 
 // FlagsAsYAML replaces the flags of docker network create in a clause.
@@ -75,11 +77,11 @@ const saveFilesExcept = "save what you need (recreating deletes the containers' 
 
 // RecreateAdvice says how to apply a change of a network. It avoids down, which detaches anonymous
 // volumes, if Compose is known to replace a changed network by itself.
-func RecreateAdvice(version string) string {
+func RecreateAdvice(project, version string) string {
 	if RecreatesNetworks(version) {
-		return SaveFiles + ", then run docker compose up -d --force-recreate"
+		return SaveFiles + ", then run " + InProject("docker compose up -d --force-recreate", project)
 	}
-	return fmt.Sprintf("%s, then run %s down && %[2]s up -d", SaveNamedVolumes, Program(version))
+	return SaveNamedVolumes + ", then run " + InProject(fmt.Sprintf("%s down && %[1]s up -d", Program(version)), project)
 }
 
 // RecreatesNetworks reports whether `up --force-recreate` of a version of Compose applies a network's changed options.

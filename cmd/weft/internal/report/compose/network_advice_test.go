@@ -8,7 +8,15 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
+	"github.com/weftnet/weft/internal/engine"
 )
+
+// networkOf returns a network that a version of Compose has created.
+func networkOf(version string) (n engine.Network) {
+	n.Labels.ComposeProject = "shop"
+	n.Labels.ComposeVersion = version
+	return n
+}
 
 func TestNetworkAdviceHasYAMLForFlags(t *testing.T) {
 	for _, c := range []struct{ flags, version, want string }{
@@ -17,7 +25,7 @@ func TestNetworkAdviceHasYAMLForFlags(t *testing.T) {
 		{"-d weft:latest -o mode=bridge", "2.40.3", "`driver: weft:latest` `driver_opts: "},
 		{"--ipam-driver weft:latest --ipam-opt dhcp=eth0", "5.5.1", "{driver: \"weft:latest\", options: {dhcp: \"eth0\"}}`; edit"},
 		{"--ipam-opt dhcp=eth0", "2.40.3", "`external: true`"},
-		{"--ipv6", "2.40.3", "run docker compose up -d --force-recreate"},
+		{"--ipv6", "2.40.3", "run docker compose up -d --force-recreate (with the files and profiles of project shop)"},
 		{"--ipv6", "2.40.3", "deletes the containers' files, except those in volumes"},
 		{"--ipv6", "2.26.1", "run docker compose down"},
 		{"--ipv6", "1.29.2", "run docker-compose down"},
@@ -25,7 +33,7 @@ func TestNetworkAdviceHasYAMLForFlags(t *testing.T) {
 		{"--mac-address", "2.40.3", "`mac_address: ADDRESS` in its service"},
 		{"--ipv6", "", "with --ipv6"},
 	} {
-		if got := NetworkAdvice("create the network with "+c.flags, c.version); !strings.Contains(got, c.want) {
+		if got := NetworkAdvice("create the network with "+c.flags, networkOf(c.version)); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}
@@ -37,7 +45,7 @@ func TestNetworkAdviceKeepsCommandsAndOtherNetworks(t *testing.T) {
 		"weft network create lan --subnet 10.0.0.0/24 -o mtu=1400",
 		"publish on a plain bridge network with -o host_firewall=true",
 	} {
-		if got := NetworkAdvice(advice, "2.40.3"); got != advice {
+		if got := NetworkAdvice(advice, networkOf("2.40.3")); got != advice {
 			t.Errorf("%q became %q", advice, got)
 		}
 	}
@@ -50,7 +58,7 @@ func TestRemediesOfFindingsBecomeValidYAML(t *testing.T) {
 		if strings.Contains(k.Do, "weft network update") {
 			continue // that command prints the YAML itself
 		}
-		got := NetworkAdvice(k.Do, "2.40.3")
+		got := NetworkAdvice(k.Do, networkOf("2.40.3"))
 		if flag.MatchString(got) {
 			t.Errorf("%s keeps a flag: %s", k.Code, got)
 		}

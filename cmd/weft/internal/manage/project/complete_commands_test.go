@@ -1,0 +1,84 @@
+package project
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	composetext "github.com/weftnet/weft/cmd/weft/internal/report/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
+	"github.com/weftnet/weft/internal/engine"
+)
+
+func TestCommandsAreCompletedForTheProjectAsItRuns(t *testing.T) {
+	const (
+		web      = "services:\n  web: {image: nginx}\n"
+		recreate = "docker compose up -d --force-recreate"
+		plain    = "cd DIR && docker compose -f compose.yaml -p shop up -d --force-recreate"
+	)
+	for name, c := range map[string]struct {
+		text     string
+		services []string // Those with a slash name the file of their container before it.
+		commands string
+		want     string
+	}{
+		"plain": {web, []string{"web"}, recreate, plain},
+		"only the profiles in use": {
+			"services:\n  web: {profiles: [front]}\n  debug: {profiles: [tools]}\n", []string{"web"}, "docker-compose down && docker-compose up -d",
+			"cd DIR && docker-compose -f compose.yaml -p shop --profile front down && docker-compose -f compose.yaml -p shop --profile front up -d",
+		},
+		"orphan": {
+			web, []string{"web", "old"}, recreate,
+			"this, which first deletes the containers of services that the files no longer have: docker rm -f shop-old && " + plain,
+		},
+		"service of another file":    {web, []string{"web", "other.yaml/db"}, recreate, plain},
+		"service of a remote file":   {web + "include: [oci://registry.test/db]\n", []string{"web", "db"}, recreate, plain},
+		"service of a later section": {web + "---\nservices: {db: {}}\n", []string{"web", "db"}, recreate, plain},
+		"broken file":                {"services: [", []string{"web"}, recreate, plain},
+		"files on another host":      {web, []string{"gone.yaml/web"}, recreate, composetext.InProject(recreate, "shop")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			for file, text := range map[string]string{"compose.yaml": c.text, "other.yaml": "services: {db: {}}\n"} {
+				if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			var e engine.Engine
+			for _, s := range c.services {
+				file, service, found := strings.Cut(s, "/")
+				if !found {
+					file, service = "compose.yaml", s
+				}
+				labels := engine.ComposeProject{Name: "shop", Dir: dir, Files: []string{file}}
+				e.Containers = append(e.Containers, engine.Container{Name: "shop-" + service, Service: service, Project: labels})
+			}
+			got := CompleteCommands("run "+composetext.InProject(c.commands, "shop")+"; then wait", func() *engine.Engine { return &e })
+			if want := "run " + strings.Replace(c.want, "cd DIR", steps.Line("cd", dir), 1) + "; then wait"; got != want {
+				t.Errorf("got  %s\nwant %s", got, want)
+			}
+		})
+	}
+}
+
+func TestTextWithoutCommandsCausesNoQuery(t *testing.T) {
+	CompleteCommands("type docker compose down", func() *engine.Engine {
+		t.Error("Docker was queried")
+		return nil
+	})
+}
+
+func TestCommandNamesOverrideThatIsNewerThanTheContainers(t *testing.T) {
+	dir := t.TempDir()
+	for file, text := range map[string]string{"compose.yaml": "services: {web: {}}\n", "compose.override.yaml": withHeader("networks: {}\n")} {
+		if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	labels := engine.ComposeProject{Name: "shop", Dir: dir, Files: []string{"compose.yaml"}}
+	got := UpCommand(engine.Container{Service: "web", Project: labels})
+	if !strings.HasSuffix(got, "docker compose -f compose.yaml -f compose.override.yaml -p shop up -d web") {
+		t.Errorf("got %s", got)
+	}
+}
