@@ -54,7 +54,7 @@ services:
 networks:
   default: {driver: %[2]q}
 `
-	file := filepath.Join(t.TempDir(), "compose.yaml")
+	file := filepath.Join(h.Dir, "compose.yaml") // weft on the host reads it too.
 	up := func(driver string, flags ...string) {
 		t.Helper()
 		if err := os.WriteFile(file, fmt.Appendf(nil, project, harness.Image, driver), 0o600); err != nil {
