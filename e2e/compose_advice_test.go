@@ -22,7 +22,7 @@ networks:
     driver: weft:latest
     ipam: {driver: "weft:latest", config: [{subnet: 10.49.0.0/24}]}
 `
-	file := filepath.Join(t.TempDir(), "compose.yaml")
+	file := filepath.Join(e.Dir, "advice.yaml")
 	compose := func(line, args string) {
 		t.Helper()
 		if err := os.WriteFile(file, []byte(project+"    "+line+"\n"), 0o600); err != nil {
@@ -36,7 +36,7 @@ networks:
 	compose("", "up -d")
 	advice := explainSays(t, e, "web", client, "`enable_ipv6: true`")
 	line := strings.Split(advice, "`")[1]
-	_, args, _ := strings.Cut(advice, "then run docker compose ")
+	_, args, _ := strings.Cut(advice, " -p advice ")
 	compose(line, args)
 	explainSays(t, e, "web", client, "reaches", "<nil>")
 	compose(line, "down")

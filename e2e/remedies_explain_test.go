@@ -97,7 +97,7 @@ var joinCases = []remedyCase{
 		cause: "name-unknown", when: "of a service", question: "app cache:80",
 		setUp: startReadmeProject, leaves: unpinnedOnOlderEngines,
 		fault: shell("docker network disconnect shop_back shop-cache-1; docker network connect shop_back shop-cache-1"),
-		says:  []string{"use the name shop-cache-1", "except those in volumes"}, types: []string{"docker compose up"},
+		says:  []string{"use the name shop-cache-1", "except those in volumes"}, types: []string{"cd "},
 	},
 }
 

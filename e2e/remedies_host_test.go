@@ -124,7 +124,7 @@ var hostCases = []remedyCase{
 		setUp:   composeUp("{driver: weft:latest, ipam: {driver: weft:latest, config: [{subnet: " + net1 + "}]}}"),
 		fault:   shell("ip route add 10.201.0.0/16 via " + harness.Client4),
 		first:   shell("sed -i s/10.201/10.202/ docker-compose.yml"),
-		types:   []string{"docker"},
+		types:   []string{"cd "},
 		undo:    shell("ip route del 10.201.0.0/16"),
 	},
 	{

@@ -42,7 +42,7 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		finding: "ipam-options-dropped", when: "and it does not",
 		setUp: inOrder(needsCompose2, composeUp(composeLAN("")), hasNoWarning),
 		first: shell(`sed -i 's|subnet: |ip_range: 198.51.100.208/28, &|' docker-compose.yml`),
-		types: []string{"docker compose"},
+		types: []string{"cd "},
 		check: lanReachesWeb("shop_net"),
 	},
 	{
@@ -51,7 +51,7 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		fault: shell("ip address add 198.51.100.161/24 dev lan0 valid_lft 3600 preferred_lft 3600"), // the host's own lease
 		first: shell(`docker network disconnect shop_net web; docker network rm shop_net
 			sed -i 's/^  net: .*/  net: {external: true, name: leased}/' docker-compose.yml`),
-		types: []string{"weft network create", "docker"}, fills: []string{"NAME", "leased"},
+		types: []string{"weft network create", "cd "}, fills: []string{"NAME", "leased"},
 		check: webHasLease("leased"),
 		undo:  shell("ip address del 198.51.100.161/24 dev lan0"),
 	},
@@ -66,7 +66,7 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		setUp: composeUp(composeRange("198.51.10")),
 		says:  []string{"`ipam: {config: [{subnet: SUBNET, gateway: ADDRESS}]}`", "recreating deletes"},
 		first: composeEdit(composeRange("198.51.100")),
-		types: []string{"docker"},
+		types: []string{"cd "},
 		check: lanReachesWeb("shop_net"),
 	},
 	{
@@ -75,7 +75,7 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		fault: inOrder(allowParentRepairs, lanMovesTo("203.0.113")),
 		says:  []string{"`ipam: {config: [{subnet: \"203.0.113.0/24\"}]}`", "recreating deletes"},
 		first: composeEdit(composeRange("203.0.113")),
-		types: []string{"docker"},
+		types: []string{"cd "},
 		check: lanReachesWeb("shop_net"),
 	},
 	{
@@ -93,7 +93,7 @@ var lanRemedies = []remedySite{{name: "lan", start: homeLANSite, cases: []remedy
 		fault: webSendsFrom(leasedAddress, harness.Client4),
 		says:  []string{"`weft network create` and `external: true`", "recreating deletes"},
 		first: inOrder(shell("weft network create lan --lan --parent br0"), composeEdit("{external: true, name: lan}")),
-		types: []string{"docker compose"},
+		types: []string{"cd "},
 		check: inOrder(webHasLease("lan"), lanReachesWeb("lan")),
 	},
 	{

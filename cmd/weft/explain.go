@@ -90,9 +90,13 @@ func (p program) runExplain(ctx context.Context, find func() ([]string, error), 
 		return a, steps.Interrupted(ctx)
 	}
 	installation := installationWith(src.Hosts, a.AdvisedEndpoint, a.ToAddress, a.FromAddress)
-	queried := func() *engine.Engine { return src.Engine }
-	a.Do = project.CompleteCommands(installation.Adapt(a.Do), queried)
-	a.Differs = project.CompleteCommands(installation.Adapt(a.Differs), queried)
+	a.Do = installation.Adapt(a.Do)
+	a.Differs = installation.Adapt(a.Differs)
+	if len(remote) == 0 { // Otherwise the advice may be for a project of the same name on the other host.
+		queried := func() *engine.Engine { return src.Engine }
+		a.Do = project.CompleteCommands(a.Do, queried)
+		a.Differs = project.CompleteCommands(a.Differs, queried)
+	}
 	return a, err
 }
 

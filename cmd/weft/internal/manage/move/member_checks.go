@@ -34,7 +34,7 @@ func (j journal) checkContainer(c engine.Container) error {
 		program := compose.Program(c.Project.Version)
 		return ReconnectError{fmt.Errorf("container %s names the network by its ID, which will change; "+
 			"anonymous volumes start empty after these steps: type %s; repeat your command in the directory where you typed it; then type %s; "+
-			"or recreate the container with Compose 2.40 or later; before a move, see docs/older-engines.md for ports that would open",
+			"or recreate it with Compose 2.40 or later; before a move, see docs/older-engines.md for ports that would open",
 			c.Name, compose.InProject(program+" down", c.Project.Name), compose.InProject(program+" up -d", c.Project.Name)), c.Name}
 	case byID != "":
 		return fmt.Errorf("container %s names the network by its ID, which will change; create it again with %s", c.Name, steps.Line("--network", byID))

@@ -66,7 +66,7 @@ func (p *Plan) composeCommandAfter(args ...string) string {
 }
 
 // upCommand returns the command that starts the project after the change.
-func (p *Plan) upCommand() string { return p.composeCommandAfter("up", "-d") }
+func (p *Plan) upCommand() string { return p.composeCommandAfter(p.upArguments()...) }
 
 // composeCommandFor returns a command of Compose that reads the files, with the profiles in use. It names the files
 // unless Compose finds them itself.

@@ -5,53 +5,60 @@ import (
 	"strings"
 
 	composetext "github.com/weftnet/weft/cmd/weft/internal/report/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/steps"
 	"github.com/weftnet/weft/internal/engine"
 )
 
 // CompleteCommands gives the commands of Compose in a text the directory, files and profiles with which their project
-// runs. It calls query only if there is such a command. query returns nil if Docker does not respond.
+// runs. Where that would be a guess, the reminder in words stays.
+//
+// It calls query only if there is such a command. query returns nil if Docker does not respond.
 func CompleteCommands(text string, query func() *engine.Engine) string {
 	return composetext.Complete(text, func(u composetext.Unfinished) string {
 		e := query()
 		if e == nil {
 			return ""
 		}
-		for _, labels := range e.ComposeProjects() {
-			if labels.Name != u.Project {
-				continue
-			}
-			if p, found := FindProject(labels); found {
-				return p.Among(e.Containers).finish(u)
-			}
+		projects := e.ComposeProjects()
+		i := slices.IndexFunc(projects, func(c engine.ComposeProject) bool { return c.Name == u.Project })
+		if i < 0 {
+			return ""
 		}
-		return ""
+		p, found := FindProject(projects[i])
+		p = p.Among(e.Containers)
+		if !found || !p.isCertain() {
+			return ""
+		}
+		return p.finish(u)
 	})
 }
 
-// finish returns the commands for the project. Orphans go first, since they keep Compose from replacing a network.
-func (p Project) finish(u composetext.Unfinished) string {
-	commands := p.inDirectory(strings.ReplaceAll(u.Program+" "+u.Args, u.Program, p.composeLine(u.Program)))
-	orphans := p.orphans()
-	if len(orphans) == 0 {
-		return commands
+// isCertain reports whether weft has read all files of the project, and all its containers come from exactly those.
+func (p Project) isCertain() bool {
+	withoutOverride := func(files []string) []string {
+		return slices.DeleteFunc(slices.Clone(files), func(file string) bool { return file == p.Override })
 	}
-	return "this, which first deletes the containers of services that the files no longer have: " +
-		dockerCommand(append([]string{"rm", "-f"}, orphans...)...) + " && " + commands
+	differs := func(c engine.Container) bool {
+		return !slices.Equal(withoutOverride(pathsIn(c.Project.Dir, c.Project.Files)), withoutOverride(p.options.Files))
+	}
+	return p.readWhole && !slices.ContainsFunc(p.containers, differs)
 }
 
-// orphans returns the names of the containers whose services have left the project's files. A container from other
-// files is none, although it has the project's name.
-func (p Project) orphans() (names []string) {
-	if !p.readWhole {
-		return nil
+// finish returns the commands for the project. Orphans stop first, since they keep Compose from replacing a network.
+func (p Project) finish(u composetext.Unfinished) string {
+	commands := strings.ReplaceAll(u.Program+" "+u.Args, u.Program, p.composeLine(u.Program))
+	if services := servicesToName(p.services, p.containers); len(services) > 0 && strings.Contains(u.Args, "up -d") {
+		commands = steps.Line(commands, services...)
 	}
-	isOther := func(file string) bool { return !slices.Contains(p.options.Files, file) }
+	var orphans []string
 	for _, c := range p.containers {
-		_, defined := p.services[c.Service]
-		files := existingIn(c.Project.Dir, c.Project.Files)
-		if !defined && len(files) > 0 && !slices.ContainsFunc(files, isOther) {
-			names = append(names, c.Name)
+		if _, defined := p.services[c.Service]; !defined && c.State.Status != "exited" {
+			orphans = append(orphans, c.Name)
 		}
 	}
-	return names
+	if len(orphans) == 0 {
+		return p.inDirectory(commands)
+	}
+	return "this, which first stops the containers of services that the files no longer have: " +
+		dockerCommand(append([]string{"stop"}, orphans...)...) + " && " + p.inDirectory(commands)
 }

@@ -17,9 +17,10 @@ func TestCommandsAreCompletedForTheProjectAsItRuns(t *testing.T) {
 		recreate = "docker compose up -d --force-recreate"
 		plain    = "cd DIR && docker compose -f compose.yaml -p shop up -d --force-recreate"
 	)
+	inWords := composetext.InProject(recreate, "shop")
 	for name, c := range map[string]struct {
 		text     string
-		services []string // Those with a slash name the file of their container before it.
+		services []string // Those with a slash name the files of their container before it.
 		commands string
 		want     string
 	}{
@@ -28,15 +29,20 @@ func TestCommandsAreCompletedForTheProjectAsItRuns(t *testing.T) {
 			"services:\n  web: {profiles: [front]}\n  debug: {profiles: [tools]}\n", []string{"web"}, "docker-compose down && docker-compose up -d",
 			"cd DIR && docker-compose -f compose.yaml -p shop --profile front down && docker-compose -f compose.yaml -p shop --profile front up -d",
 		},
+		"no further service of a profile": {
+			"services:\n  db: {}\n  web: {profiles: [dev, prod]}\n  seed: {profiles: [dev]}\n", []string{"web"}, recreate,
+			"cd DIR && docker compose -f compose.yaml -p shop --profile dev up -d --force-recreate db web",
+		},
 		"orphan": {
 			web, []string{"web", "old"}, recreate,
-			"this, which first deletes the containers of services that the files no longer have: docker rm -f shop-old && " + plain,
+			"this, which first stops the containers of services that the files no longer have: docker stop shop-old && " + plain,
 		},
-		"service of another file":    {web, []string{"web", "other.yaml/db"}, recreate, plain},
-		"service of a remote file":   {web + "include: [oci://registry.test/db]\n", []string{"web", "db"}, recreate, plain},
-		"service of a later section": {web + "---\nservices: {db: {}}\n", []string{"web", "db"}, recreate, plain},
-		"broken file":                {"services: [", []string{"web"}, recreate, plain},
-		"files on another host":      {web, []string{"gone.yaml/web"}, recreate, composetext.InProject(recreate, "shop")},
+		"service of another file":    {web, []string{"web", "other.yaml/db"}, recreate, inWords},
+		"service of a remote file":   {web + "include: [oci://registry.test/db]\n", []string{"web", "db"}, recreate, inWords},
+		"service of a later section": {web + "---\nservices: {db: {}}\n", []string{"web", "db"}, recreate, inWords},
+		"one of the files is gone":   {web, []string{"compose.yaml,gone.yaml/web"}, recreate, inWords},
+		"broken file":                {"services: [", []string{"web"}, recreate, inWords},
+		"files on another host":      {web, []string{"gone.yaml/web"}, recreate, inWords},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -51,7 +57,7 @@ func TestCommandsAreCompletedForTheProjectAsItRuns(t *testing.T) {
 				if !found {
 					file, service = "compose.yaml", s
 				}
-				labels := engine.ComposeProject{Name: "shop", Dir: dir, Files: []string{file}}
+				labels := engine.ComposeProject{Name: "shop", Dir: dir, Files: strings.Split(file, ",")}
 				e.Containers = append(e.Containers, engine.Container{Name: "shop-" + service, Service: service, Project: labels})
 			}
 			got := CompleteCommands("run "+composetext.InProject(c.commands, "shop")+"; then wait", func() *engine.Engine { return &e })

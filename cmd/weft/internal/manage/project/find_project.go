@@ -54,9 +54,12 @@ func FindProject(c engine.ComposeProject) (p Project, ok bool) {
 		p.Drivers[key] = n.Driver
 	}
 	userFiles, err := o.readWithIncludes(files) // Of a project that Compose cannot read, the override still counts.
+	if files.text != "" {
+		userFiles = append(userFiles, userFile{text: files.text})
+	}
 	p.services, p.readWhole = servicesIn(userFiles)
 	p.readWhole = p.readWhole && err == nil
-	for _, f := range append(userFiles, userFile{text: files.text}) {
+	for _, f := range userFiles {
 		text := f.text
 		p.addIPAMOptions(text)
 		if isOverride(text) || f.marked() {
@@ -77,19 +80,21 @@ func (p Project) Among(all []engine.Container) Project {
 // servicesIn returns the services and jobs of some files, with only their profiles. whole is false if a file cannot
 // be read whole, or includes one that is not on this host.
 func servicesIn(files []userFile) (services map[string]service, whole bool) {
-	type section map[string]struct{ Profiles []string }
 	isMissing := func(i include) bool { return len(i.Path) == 0 }
 	services = map[string]service{}
 	whole = true
 	for _, f := range files {
-		var file struct{ Services, Jobs section }
+		var file struct {
+			Services, Jobs map[string]struct{ Profiles []string }
+		}
 		if !decodeFile(f.text, &file) || slices.ContainsFunc(f.includes, isMissing) {
 			whole = false
 		}
-		for _, defined := range []section{file.Services, file.Jobs} {
-			for name, s := range defined {
-				services[name] = service{Profiles: slices.Concat(services[name].Profiles, s.Profiles)}
-			}
+		for name, s := range file.Services {
+			services[name] = service{Profiles: slices.Concat(services[name].Profiles, s.Profiles)}
+		}
+		for name := range file.Jobs {
+			services[name] = service{isJob: true}
 		}
 	}
 	return services, whole

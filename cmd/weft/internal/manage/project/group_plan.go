@@ -236,12 +236,12 @@ func (g *GroupPlan) Next() []string {
 		lines = append(lines, "First remove the containers of services that the files no longer have, with their files outside of volumes: "+
 			dockerCommand(append([]string{"rm", "-f"}, orphans...)...))
 	}
-	recreate := p.composeCommand("up", "-d", "--force-recreate")
+	recreate := p.composeCommand(p.upArguments("--force-recreate")...)
 	if len(g.names) == 0 {
 		return append(lines, "Containers get their groups when they are recreated, which deletes their files outside of volumes: "+recreate)
 	}
 	if !composetext.RecreatesNetworks(p.compose.version) {
-		recreate = p.composeCommand("down") + " && " + p.composeCommand("up", "-d")
+		recreate = p.composeCommand("down") + " && " + p.composeCommand(p.upArguments()...)
 	}
 	lines = append(lines, "Recreate the containers once, which deletes their files outside of volumes: "+recreate)
 	for _, n := range g.names {

@@ -88,8 +88,8 @@ func (w *includeWalk) followAll(index int, dir string, variables map[string]stri
 	w.files[index].includes = file.Include
 }
 
-// follow reads an included project, and returns its entry with absolute paths. That of a remote one has none. The
-// variables of the including project take precedence over its own.
+// follow reads an included project, and returns its entry with absolute paths. That of a remote or unreadable one has
+// none. The variables of the including project take precedence over its own.
 func (w *includeWalk) follow(entry include, outerDir string, outer map[string]string) include {
 	locate := func(paths ...string) (located []string) {
 		for _, path := range paths {
@@ -116,7 +116,11 @@ func (w *includeWalk) follow(entry include, outerDir string, outer map[string]st
 		maps.Copy(variables, outer)
 	}
 	for _, path := range found.Path {
-		if isNew, _ := w.add(path, true); isNew { // Compose reports a file that it cannot read.
+		isNew, err := w.add(path, true)
+		if err != nil {
+			return include{} // Compose reports a file that it cannot read.
+		}
+		if isNew {
 			w.followAll(len(w.files)-1, found.ProjectDir, variables)
 		}
 	}

@@ -65,26 +65,3 @@ func (p *Plan) nameForV1() (string, error) {
 	name := cmp.Or(p.options.Project, p.options.variable(dir, "COMPOSE_PROJECT_NAME"), filepath.Base(dir))
 	return notInProjectName().ReplaceAllString(strings.ToLower(name), ""), err
 }
-
-func (p *Plan) profiles() []string { return profilesInUse(p.config.Services, p.containers) }
-
-// profilesInUse returns the profiles of the services that have containers, and of those that they depend on.
-func profilesInUse(defined map[string]service, containers []engine.Container) (profiles []string) {
-	var services []string
-	for _, c := range containers {
-		services = append(services, c.Service)
-	}
-	for i := 0; i < len(services); i++ {
-		s := defined[services[i]]
-		if len(s.Profiles) > 0 && !slices.ContainsFunc(s.Profiles, func(name string) bool { return slices.Contains(profiles, name) }) {
-			profiles = append(profiles, s.Profiles[0])
-		}
-		for _, name := range sortedKeys(s.DependsOn) {
-			if !slices.Contains(services, name) {
-				services = append(services, name)
-			}
-		}
-	}
-	slices.Sort(profiles)
-	return profiles
-}

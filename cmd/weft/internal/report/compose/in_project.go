@@ -13,6 +13,9 @@ var inProject = lazyregexp.New(`(docker[ -]compose) ([a-z &-]+) \(with the files
 //
 // Most advice is written without the project's files, which the host may even lack. [Complete] fills them in.
 func InProject(commands, project string) string {
+	if project == "" { // A container of docker compose run counts as being in none.
+		return commands
+	}
 	return commands + " (with the files and profiles of project " + project + ")"
 }
 
