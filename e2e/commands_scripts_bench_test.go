@@ -121,6 +121,7 @@ var commandScripts = []commandScript{
 		{prepare: "echo '" + composeProjectFile + "' >compose.yaml; docker compose up -d"},
 		{weft: "weft migrate -y", docker: "docker compose up -d --force-recreate"},
 		{weft: "weft policy groups --dry-run"},
+		{weft: "weft policy init --dry-run"},
 		{weft: "weft migrate --undo -y"},
 		{prepare: "docker compose down"},
 	}},
