@@ -1,6 +1,7 @@
 package driver
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -142,5 +143,39 @@ func TestOutsideClientIsNotTakenForContainerOfOverlappingNetwork(t *testing.T) {
 	r.kernel.attempts = map[datapath.Attempt]datapath.AttemptCount{attempt: {Packets: 1, Expires: time.Minute}}
 	if list := r.connectionsOfNet1().Connections; len(list) != 1 || list[0].From.Endpoint != "" {
 		t.Errorf("got %+v", list)
+	}
+}
+
+// The firewall notes a handshake once a minute, so that note can be older than the list.
+func TestConnectionIsEstablishedIfItsHandshakeWasNotedForAnEarlierList(t *testing.T) {
+	r := newRigWithTwoContainers(t, `{"policy":"closed","allow":"* -> * tcp 80"}`)
+	recordConnections := func(count uint64) {
+		r.recordSYNs(count)
+		r.kernel.mu.Lock()
+		defer r.kernel.mu.Unlock()
+		for attempt := range maps.Clone(r.kernel.attempts) {
+			attempt.Kind = datapath.AttemptOpen
+			r.kernel.attempts[attempt] = datapath.AttemptCount{Expires: time.Minute}
+		}
+	}
+	setPolicy := func(text string) {
+		if err := r.d.SetPolicy(t.Context(), net1, aPolicy(t, text), NetworkDescription{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	recordConnections(1)
+	setPolicy("policy=open\n")
+	setPolicy("policy=closed\nallow * -> * tcp 80\n")
+	recordConnections(2)
+	if list := r.connectionsOfNet1().Connections; len(list) != 1 || list[0].Count != 1 || !list[0].Established {
+		t.Errorf("in a new list: %+v", list)
+	}
+
+	setPolicy("policy=closed\n")
+	recordConnections(3)
+	for _, c := range r.connectionsOfNet1().Connections {
+		if c.Established != c.Allowed {
+			t.Errorf("after the port has closed: %+v", c)
+		}
 	}
 }

@@ -49,7 +49,9 @@ func (r *Recorder) read(ctx context.Context) error {
 	for _, n := range networks {
 		if n.Records() {
 			directory := connections.NewDirectory(n.Network, n.Local, r.c.Networks.RemoteMembers(n.Network))
-			resolver := connections.Resolver{Now: directory, Bridge: n.Bridge, HostAddrs: hostAddrs, Others: others, Bridges: bridges, Probes: probes}
+			resolver := connections.Resolver{
+				Now: directory, Bridge: n.Bridge, HostAddrs: hostAddrs, Others: others, Bridges: bridges, Probes: probes, Entries: entries,
+			}
 			r.add(n.ID, resolver, connections.NewJudge(n.Options.Policy, n.verdictContext(n.OnLink)), changes, now)
 		}
 	}

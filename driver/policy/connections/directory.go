@@ -90,6 +90,16 @@ type Resolver struct {
 	Bridges map[string]string
 	// Probes has the paths that commands are probing.
 	Probes []Probe
+	// Entries has all that the firewall holds, also what has not changed since the last read.
+	Entries map[datapath.Attempt]datapath.AttemptCount
+}
+
+// hadHandshake reports whether the firewall has seen a TCP handshake on an attempt's path. It notes that only once in
+// [datapath.RecordTimeout], so the note can be older than a network, a container or a list.
+func (r Resolver) hadHandshake(a datapath.Attempt) bool {
+	a.Kind = datapath.AttemptOpen
+	_, found := r.Entries[a]
+	return found && a.Proto == datapath.TCP
 }
 
 // Connection returns an attempt as a connection of the network, without a count or a verdict. It returns false if the
