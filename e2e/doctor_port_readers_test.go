@@ -175,7 +175,8 @@ func curePrometheus(u advisee) {
 	u.types("compose up -d")
 	u.runsReader("prometheus", netnstest.Program(u.t, "prometheus"), "host", "--config.file=/project/jobs.yml")
 
-	u.advice(u.types("weft migrate"), "gets egress=engine, because Prometheus reads the ports of node")
+	u.advice(u.isRefused("weft migrate"), "gets egress=engine, because Prometheus reads the ports of node")
+	u.types("weft migrate --egress engine") // node has a neighbor, so the plan needs consent.
 	u.awaitsPage(targets, target())
 	u.wantUnknownPorts(false)
 

@@ -69,7 +69,7 @@ func repairSkippedOverride(u advisee) {
 	out, _ = u.shell(`compose -f "$PWD/compose.yaml" run --rm backup`)
 	u.t.Log(out)
 	if why, reachable := u.shell("weft explain app db:80"); !reachable {
-		u.advice(why, "docker compose up -d")
+		u.advice(why, "-f compose.override.yaml -p shop up -d")
 		u.repairsProject("project-names-lost")
 	}
 	u.appliesChangedNetwork("compose -f compose.yaml up -d")
