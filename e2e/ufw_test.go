@@ -50,13 +50,15 @@ func newUFWHostWith(t *testing.T, config map[string]any, settings ...string) ufw
 // copyDefaults gives the host the files of a newly installed ufw.
 func (h ufwHost) copyDefaults(t *testing.T) {
 	t.Helper()
-	h.Net(t, "sh", "-ec", `cp -a /etc/ufw "$0"; cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf "$0"`, filepath.Join(h.Dir, "ufw"))
+	h.Net(t, "sh", "-ec", `cp -a /etc/ufw "$0"; cp /usr/share/ufw/iptables/*.rules /usr/share/ufw/ufw.conf "$0"
+		sed 's/^DEFAULT_FORWARD_POLICY=.*/DEFAULT_FORWARD_POLICY="DROP"/' /etc/default/ufw >"$0/default"`, filepath.Join(h.Dir, "ufw"))
 }
 
 // ufw runs a script with this machine's ufw in the host's network. ufw writes files, so it gets directories of its own.
 func (h ufwHost) ufw(t *testing.T, script string) {
 	t.Helper()
-	h.Net(t, "unshare", "--mount", "sh", "-ec", `mount --bind "$0" /etc/ufw; mount -t tmpfs none /run; `+script, filepath.Join(h.Dir, "ufw"))
+	const mounts = `mount --bind "$0/default" /etc/default/ufw; mount --bind "$0" /etc/ufw; mount -t tmpfs none /run; `
+	h.Net(t, "unshare", "--mount", "sh", "-ec", mounts+script, filepath.Join(h.Dir, "ufw"))
 }
 
 // sh runs a script on the host, as its administrator would.
