@@ -314,7 +314,7 @@ func (r *lockDownReader) locksDownMigratedProject() {
 	if r.read(host, "compose.yaml") != migrated {
 		r.t.Error("a dry run has edited the file")
 	}
-	r.wantText(host.types("sudo weft policy groups --yes"), "recreated: docker compose up -d --force-recreate")
+	r.wantText(host.types("sudo weft policy groups --yes"), "outside of volumes: docker compose up -d --force-recreate")
 	host.types("docker compose up -d --force-recreate")
 	r.wantText(host.types("sudo weft policy suggest queue_back"), "egress_policy=none\nallow worker -> cache tcp 6379\n")
 	host.types(setByServices)
