@@ -379,7 +379,7 @@ func TestEgressBlocksPrivilegedContainer(t *testing.T) {
 			t.Errorf("%s: %s", name, got)
 		}
 	}
-	for _, name := range []string{"site.example", "secret.other.example"} { // These DNS queries use TCP.
+	for _, name := range []string{"secret.site.example", "secret.other.example"} { // These DNS queries use TCP.
 		if got := resolve(x.NS["box"], "tcp", "9.9.9.9:53", name, dns.TypeTXT, x.wait); got != "none" && got != "failed" {
 			t.Errorf("TXT of %s: %s", name, got)
 		}
@@ -394,8 +394,7 @@ func TestEgressBlocksPrivilegedContainer(t *testing.T) {
 	if seen := x.Outside.Exec("nft", "list", "chain", "inet", "seen", "in"); strings.Count(seen, "counter packets 0 ") != 2 {
 		t.Errorf("packets have left:\n%s", seen)
 	}
-	if b, err := os.ReadFile(x.queries); err != nil || strings.Contains(string(b), "secret") || strings.Contains(string(b), "TXT") ||
-		!strings.Contains(string(b), "site.example") {
+	if b, err := os.ReadFile(x.queries); err != nil || strings.Contains(string(b), "secret") || !strings.Contains(string(b), "site.example") {
 		t.Errorf("questions have left: %v\n%s", err, b)
 	}
 	x.survives(syscall.SIGTERM)
