@@ -89,6 +89,7 @@ func TestPolicyOfASwarmsOverlayLimitsHostPortsButNotTheIngressNetwork(t *testing
 	h.weft(t, "doctor", "Docker's ingress network has meshed.")
 
 	e.SetPolicy(t, "green", "policy=open\n")
+	e.Must(t, "service", "update", "--force", "--detach", "web") // The new task gets a default route.
 	host, _ := hostAddrs(e)
 	e.Sees(t, e.LAN.Client, host+":8080", e.Name)
 	e.Must(t, "service", "rm", "web", "meshed")
