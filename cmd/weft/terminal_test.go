@@ -276,7 +276,7 @@ func TestOtherCharacterDevicesAreNoTerminal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer device.Close()
+	defer func() { _ = device.Close() }()
 	if isTerminal(device) {
 		t.Error("/dev/zero counts as a terminal")
 	}

@@ -3,8 +3,8 @@ package doctor
 import (
 	"strings"
 
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/manage/project"
-	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/internal/engine"
 )
@@ -13,7 +13,7 @@ import (
 func (f Facts) adviseForCompose(list []health.Finding) {
 	for i, x := range list {
 		_, network, _ := strings.Cut(" "+x.Subject, " network ")
-		advice := compose.NetworkAdvice(x.Do, f.networkNamed(network))
+		advice := netchange.Rewritten(f.networkNamed(network), x.Do)
 		list[i].Do = project.CompleteCommands(advice, func() *engine.Engine { return f.Engine })
 	}
 }

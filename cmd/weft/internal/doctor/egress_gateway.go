@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/explain"
-	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
+	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
 	"github.com/weftnet/weft/driver/record"
 	"github.com/weftnet/weft/driver/status"
@@ -115,7 +115,7 @@ func (f Facts) bypassAdvice(c engine.Container, network string) string {
 		return advice
 	}
 	internal := "or create that network with --internal, which takes the way out from all its containers"
-	return advice + "; " + compose.NetworkAdvice(internal, f.networkNamed(network))
+	return advice + "; " + netchange.Rewritten(f.networkNamed(network), internal)
 }
 
 // missingGatewayAdvice says how the network of a plugin's finding gets its egress gateway back.

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/cmd/weft/internal/inspect/netchange"
-	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/input"
 	"github.com/weftnet/weft/internal/plugin"
@@ -27,7 +26,7 @@ func (f *Facts) engineNetwork(e engine.Endpoint) engine.Network {
 
 // networkAdvice returns advice about an endpoint's network, with YAML in place of flags if Compose created the network.
 func (f *Facts) networkAdvice(e engine.Endpoint, advice string) string {
-	return compose.NetworkAdvice(advice, f.engineNetwork(e))
+	return netchange.Rewritten(f.engineNetwork(e), advice)
 }
 
 // changeAdvice says how an endpoint's network gets a flag.

@@ -46,7 +46,12 @@ func Advice(n engine.Network, own status.Network, flag string) string {
 	case n.Labels.ComposeVersion != "" && needsWeft(n, flag):
 		return projectMoveAdvice(n, flag)
 	}
-	return compose.NetworkAdvice("create network "+n.Name+" again with "+flag, n)
+	return Rewritten(n, "create network "+n.Name+" again with "+flag)
+}
+
+// Rewritten returns advice about a network, with YAML in place of flags if Compose has created the network.
+func Rewritten(n engine.Network, advice string) string {
+	return compose.NetworkAdvice(advice, n.Labels.ComposeProject, n.Labels.ComposeVersion)
 }
 
 // AdviceFor is [Advice] for a network of weft's. e is nil if Docker does not respond.
@@ -70,7 +75,7 @@ func needsWeft(n engine.Network, flag string) bool {
 // projectMoveAdvice says how a network of Compose gets weft's driver and a flag, with one recreation of its containers.
 func projectMoveAdvice(n engine.Network, flag string) string {
 	if n.Driver == record.ModeIPvlan { // weft migrate leaves a project's ipvlan networks alone.
-		return compose.NetworkAdvice("create network "+n.Name+" again with -d weft:latest, -o mode=ipvlan and "+flag, n)
+		return Rewritten(n, "create network "+n.Name+" again with -d weft:latest, -o mode=ipvlan and "+flag)
 	}
 	return compose.FlagsAsYAML("add "+flag) + " to network " + n.Name + " in its Compose file; " +
 		"Docker's driver ignores that, so then type in the project's directory: weft migrate --in-place"

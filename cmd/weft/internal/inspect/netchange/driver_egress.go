@@ -3,7 +3,6 @@ package netchange
 import (
 	"slices"
 
-	"github.com/weftnet/weft/cmd/weft/internal/report/compose"
 	"github.com/weftnet/weft/driver/status"
 	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/terminal"
@@ -19,11 +18,11 @@ func DriverEgressAdvice(e *engine.Engine, own status.Network) string {
 		}
 	}
 	if own.Tenant() != "" {
-		return compose.NetworkAdvice("create network "+n.Name+" again with --internal and without the option egress", n)
+		return Rewritten(n, "create network "+n.Name+" again with --internal and without the option egress")
 	}
 	const allowFirst = "allow what must pass, as with `lan -> web tcp 80`; "
 	if own.SubnetOverlaps {
-		return allowFirst + compose.NetworkAdvice("create network "+n.Name+" again with another --subnet", n)
+		return allowFirst + Rewritten(n, "create network "+n.Name+" again with another --subnet")
 	}
 	advice := Advice(n, own, Option("egress", "driver"))
 	if own.Options["host_address"] != "" {

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/weftnet/weft/internal/dockerversion"
-	"github.com/weftnet/weft/internal/engine"
 	"github.com/weftnet/weft/internal/lazyregexp"
 )
 
@@ -34,12 +33,11 @@ var yamlOfFlags = []struct {
 	{lazyregexp.New(` --ipv6`), `enable_ipv6: true`},
 }
 
-// NetworkAdvice returns advice about a network with YAML in place of flags, and says how to apply it. Unless
-// Compose has created the network, the advice stays as it is.
+// NetworkAdvice returns advice about a network with YAML in place of flags, and says how to apply it. project and
+// version are from the labels of Compose. If version is empty, the advice stays as it is.
 //
 // Advice is written once, with flags, because some comes from the plugin, which does not see a network's labels.
-func NetworkAdvice(advice string, n engine.Network) string {
-	version := n.Labels.ComposeVersion
+func NetworkAdvice(advice, project, version string) string {
 	if version == "" {
 		return advice
 	}
@@ -56,7 +54,7 @@ func NetworkAdvice(advice string, n engine.Network) string {
 	if strings.Contains(advice, "--ipam-opt") && DropsIPAMOptions(version) {
 		text += fmt.Sprintf("; Compose %s drops `options`, so those need `weft network create` and `external: true`", version)
 	}
-	return text + "; edit the network in its Compose file, " + RecreateAdvice(n.Labels.ComposeProject, version)
+	return text + "; edit the network in its Compose file, " + RecreateAdvice(project, version)
 }
 
 // FlagsAsYAML replaces the flags of docker network create in a clause.

@@ -8,15 +8,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/weftnet/weft/cmd/weft/internal/report/health"
-	"github.com/weftnet/weft/internal/engine"
 )
-
-// networkOf returns a network that a version of Compose has created.
-func networkOf(version string) (n engine.Network) {
-	n.Labels.ComposeProject = "shop"
-	n.Labels.ComposeVersion = version
-	return n
-}
 
 func TestNetworkAdviceHasYAMLForFlags(t *testing.T) {
 	for _, c := range []struct{ flags, version, want string }{
@@ -33,7 +25,7 @@ func TestNetworkAdviceHasYAMLForFlags(t *testing.T) {
 		{"--mac-address", "2.40.3", "`mac_address: ADDRESS` in its service"},
 		{"--ipv6", "", "with --ipv6"},
 	} {
-		if got := NetworkAdvice("create the network with "+c.flags, networkOf(c.version)); !strings.Contains(got, c.want) {
+		if got := NetworkAdvice("create the network with "+c.flags, "shop", c.version); !strings.Contains(got, c.want) {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}
@@ -45,7 +37,7 @@ func TestNetworkAdviceKeepsCommandsAndOtherNetworks(t *testing.T) {
 		"weft network create lan --subnet 10.0.0.0/24 -o mtu=1400",
 		"publish on a plain bridge network with -o host_firewall=true",
 	} {
-		if got := NetworkAdvice(advice, networkOf("2.40.3")); got != advice {
+		if got := NetworkAdvice(advice, "shop", "2.40.3"); got != advice {
 			t.Errorf("%q became %q", advice, got)
 		}
 	}
@@ -58,7 +50,7 @@ func TestRemediesOfFindingsBecomeValidYAML(t *testing.T) {
 		if strings.Contains(k.Do, "weft network update") {
 			continue // that command prints the YAML itself
 		}
-		got := NetworkAdvice(k.Do, networkOf("2.40.3"))
+		got := NetworkAdvice(k.Do, "shop", "2.40.3")
 		if flag.MatchString(got) {
 			t.Errorf("%s keeps a flag: %s", k.Code, got)
 		}
