@@ -191,10 +191,12 @@ func TestUpgradeKeepsSetAndSavedPolicies(t *testing.T) {
 	needContainerNames(t)
 	earlier := releasetest.Bundle(t, releasetest.Last)
 	hosts := harness.NewMembers(t, 2)
+	// weft install reads the installed version from the plugin's description, which replacePluginFiles leaves.
+	hosts[0].CreatePlugin(t)
+	hosts[0].Must(t, "plugin", "rm", harness.PluginName)
+	hosts[0].Must(t, "plugin", "create", harness.PluginName, earlier)
 	hosts.Join(t)
-	for _, e := range hosts {
-		replacePluginFiles(t, e, earlier)
-	}
+	replacePluginFiles(t, hosts[1], earlier)
 	u := newSiteUser(t, site{hosts: hosts})
 	const earlierWeft = "./earlier-weft"
 	for i, e := range hosts {
