@@ -69,7 +69,7 @@ func (f Facts) droppedDHCPFinding(project Project, n engine.Network) health.Find
 	leased.IPAM.Options = map[string]string{"dhcp": own.Link}
 	commands := []string{
 		steps.Line("docker", createArgs(leased, own.Subnets[i].Pool)...),
-		project.ComposeCommand(compose.Program(n.Labels.ComposeVersion), "up", "-d", "--force-recreate"),
+		project.RecreateCommand(compose.Program(n.Labels.ComposeVersion)),
 		steps.Line("docker", "network", "rm", n.Name),
 	}
 	preparation := fmt.Sprintf("in the Compose file, change the network to `%s: {external: true, name: %s}`", n.Labels.ComposeNetwork, leased.Name)

@@ -98,6 +98,11 @@ func (p Project) ComposeCommand(program string, args ...string) string {
 	return p.inDirectory(p.composeLine(program, args...))
 }
 
+// RecreateCommand returns the command that creates the project's containers again, and starts no further service.
+func (p Project) RecreateCommand(program string) string {
+	return p.ComposeCommand(program, append([]string{"up", "-d", "--force-recreate"}, servicesToName(p.services, p.containers)...)...)
+}
+
 // composeLine returns a command of Compose for the project's directory. The labels of containers that a move has kept
 // lack its override, and without that, Compose would put the project back on Docker's drivers.
 func (p Project) composeLine(program string, args ...string) string {

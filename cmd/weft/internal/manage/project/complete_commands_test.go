@@ -88,3 +88,16 @@ func TestCommandNamesOverrideThatIsNewerThanTheContainers(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestRecreateCommandStartsNoFurtherServiceOfAProfile(t *testing.T) {
+	const text = "services:\n  web: {profiles: [dev]}\n  seed: {profiles: [dev]}\n"
+	labels := engine.ComposeProject{Name: "shop", Dir: t.TempDir(), Files: []string{"compose.yaml"}}
+	if err := os.WriteFile(filepath.Join(labels.Dir, "compose.yaml"), []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p, _ := FindProject(labels)
+	got := p.Among([]engine.Container{{Service: "web", Project: labels}}).RecreateCommand("docker compose")
+	if !strings.HasSuffix(got, "--profile dev up -d --force-recreate web") {
+		t.Errorf("got %s", got)
+	}
+}
