@@ -53,6 +53,7 @@ var healthyCases = []faultCase{
 	{"the host's port in place of the container's", "", "", "client web:8080", "not-listening web:8080"},
 	{"by the name of a Compose service", "", "", "client shop:80", "reachable"},
 	{"a stopped container", "", "", "client old", "not-running old"},
+	{"a stopped sender, and a name that another host may have", "", "", "old elsewhere:5432", "not-running old"},
 	{"a paused container", "", "", "client frozen", "not-running frozen"},
 	{"IPv6 from a container without it", "", "", "plain [fd00:1::2]:80", "address-missing plain"},
 	{"no network in common", "", "", "client db", "no-common-network client"},

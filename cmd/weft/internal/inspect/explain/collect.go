@@ -2,6 +2,7 @@ package explain
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -142,7 +143,11 @@ func (c *collector) openSides(ctx context.Context, e *engine.Engine, q Question)
 	if _, err := netip.ParseAddr(q.To); err == nil || q.resolved.IsValid() {
 		receivers = c.seenFrom(c.From, e)
 	}
-	if c.To, to, err = resolveReceiver(ctx, receivers, q, c.hasGateway()); err != nil {
+	c.To, to, err = resolveReceiver(ctx, receivers, q, c.hasGateway())
+	if errors.Is(err, errNoContainer) && c.From.isStopped() { // Only a running sender can look for the name on other hosts.
+		c.To, err = Side{Kind: Address, Name: q.To, Named: true}, nil
+	}
+	if err != nil {
 		return false, QuestionError{err}
 	}
 	if owner := c.slaacOwner(ctx, e, c.To); owner != nil {
@@ -150,7 +155,7 @@ func (c *collector) openSides(ctx context.Context, e *engine.Engine, q Question)
 		c.To = Side{Kind: Container, Name: owner.Name, State: owner.State.Status, Addr: c.To.Addr, Endpoints: owner.Endpoints}
 	}
 	for _, s := range []*Side{&c.From, &c.To} {
-		if s.Kind == Container && s.State != "running" {
+		if s.isStopped() {
 			stopped, _ := e.Inspect(ctx, s.Name) // Without it, only the error of the last start is missing.
 			s.startError = stopped.State.Error
 			return false, nil

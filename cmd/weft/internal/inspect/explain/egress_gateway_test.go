@@ -20,6 +20,7 @@ func TestNoHostDNSLookupBehindEgressGateway(t *testing.T) {
 	h := hoststatus.Empty()
 	h.Networks = f.Networks
 	e := &engine.Engine{Containers: []engine.Container{{Name: "a", Endpoints: f.From.Endpoints}}}
+	e.Containers[0].State.Status = "running"
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel() // a canceled context prevents DNS queries
 	_, err := Collect(ctx, Sources{Engine: e, Hosts: []hoststatus.Host{h}}, Question{From: "a", To: "a.test", Port: 80})

@@ -146,7 +146,7 @@ func (w *pathCheck) checkRunning() {
 			w.block(s.Name, w.detachedServiceCause(s))
 			return
 		}
-		if s.Kind == Container && s.State != "running" {
+		if s.isStopped() {
 			w.block(s.Name, w.notRunningCause(s))
 			return
 		}

@@ -149,6 +149,9 @@ func containerSide(e *engine.Engine, c *engine.Container) Side {
 	return s
 }
 
+// isStopped reports whether the side is a container that does not run.
+func (s Side) isStopped() bool { return s.Kind == Container && s.State != "running" }
+
 // publishesPorts reports whether an inspected container has -p or -P.
 func publishesPorts(c engine.Container) bool {
 	return len(c.HostConfig.PortBindings) > 0 || c.HostConfig.PublishAllPorts
