@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/weftnet/weft/internal/datapath"
@@ -389,7 +390,7 @@ func TestBridgePortClosesBeforeItsDeniedZoneIsRemoved(t *testing.T) {
 // While no peer changes its class, the steps lose no packet either.
 func TestPolicyChangeForSamePeersDropsNothingThatBothPoliciesAllow(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
-	everyPeer, err := ParseRules("a,b,c -> lan,10.0.0.0/8,10.1.0.0/16,8.8.8.8,0.0.0.0/0,fd00::/8,64:ff9b::a00:0/104 udp 7")
+	everyPeer, err := ParseRules("a,b,c -> " + strings.Join(randomZones, ",") + " udp 7")
 	if err != nil {
 		t.Fatal(err)
 	}

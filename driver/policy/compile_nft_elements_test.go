@@ -56,11 +56,11 @@ func TestNftElementsGiveSameVerdictsAsDecide(t *testing.T) {
 	}
 }
 
+// randomZones has the addresses that the rules of a random policy can name.
+var randomZones = []string{"lan", "10.0.0.0/8", "10.1.0.0/16", "8.8.8.8", "0.0.0.0/0", "fd00::/8", "64:ff9b::a00:0/104", "2a00:0:0:2::/63"}
+
 func random(r *rand.Rand) (p Policy) {
-	sides := []string{
-		"a", "b", "c", "*", "any", "host", "internet", "lan", "10.0.0.0/8", "10.1.0.0/16", "8.8.8.8", "0.0.0.0/0", "fd00::/8", "64:ff9b::a00:0/104",
-		"2a00:0:0:2::/63",
-	}
+	sides := append([]string{"a", "b", "c", "*", "any", "host", "internet"}, randomZones...)
 	ports := []string{"", " tcp", " tcp 80", " tcp 22,80-90", " udp 80", " icmp", " tcp 1-79 udp"}
 	rules := func() (list []Rule) {
 		for range r.IntN(4) {
