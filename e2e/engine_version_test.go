@@ -17,7 +17,7 @@ func TestUnknownReleaseGetsARemark(t *testing.T) {
 	t.Parallel()
 	for release, expected := range map[string]string{
 		"20.10.24": "", "26.1.5": "", "28.5.2": "",
-		"24.0.7": "20.10", "26.0.1": "26.1", "27.5.1": "28.5", "28.6.0": "28.5", "29.1.2": "29.6", "30.0.1": "29.6",
+		"24.0.7": "20.10", "26.0.1": "26.1", "27.5.1": "28.5", "28.6.0": "28.5", "29.1.2": "29.8", "30.0.1": "29.8",
 	} {
 		remark := harness.UnknownRelease(release)
 		if expected == "" && remark != "" || expected != "" && !strings.HasSuffix(remark, "what Docker "+expected+" does") {

@@ -11,13 +11,15 @@ case ${1:-} in
 28 | 29) suite=sid ;;
 *) echo "usage: hack/engine.sh 26|28|29" >&2; exit 2 ;;
 esac
+# The module's version and the release are tags of one commit.
+module=github.com/moby/moby/v2 version=v2.0.0-beta.24 release=29.8.1
 cache=${WEFT_CACHE:-/var/cache/weft}
 tree=$cache/engine-$1
+[ "$1" != 29 ] || tree=$cache/engine-$release
 mkdir -p "$cache"
 
-# compile_docker_29 DIR writes dockerd and docker-proxy. The module's version and the release are tags of one commit.
+# compile_docker_29 DIR writes dockerd and docker-proxy.
 compile_docker_29() {
-	local module=github.com/moby/moby/v2 version=v2.0.0-beta.18 release=29.6.0
 	# No test calls the clients of clouds and of signature services, so they are not optimized.
 	local unused flags=('-gcflags=github.com/...=-dwarf=false')
 	for unused in cloud.google.com google.golang.org/api go.mongodb.org github.com/{aws,Azure,go-openapi,sigstore}; do
@@ -29,7 +31,7 @@ compile_docker_29() {
 }
 
 # Two runs that want the same tree make it once.
-exec 9>"$cache/engine-$1.lock"
+exec 9>"$tree.lock"
 flock 9
 if [ ! -d "$tree" ]; then
 	echo "hack/engine.sh: making a tree of Debian $suite in $tree" >&2

@@ -158,4 +158,4 @@ func UnknownRelease(release string) string {
 // KnownReleases has the releases for which the tests have expectations, the oldest first. Differences between engines are
 // listed with the expectation, by the major number from which they hold. So a later release takes the expectations of
 // the newest known one.
-var KnownReleases = []string{"20.10", "26.1", "28.5", "29.6"}
+var KnownReleases = []string{"20.10", "26.1", "28.5", "29.8"}
