@@ -219,7 +219,7 @@ var projectCases = []remedyCase{
 		finding: "project-fell-back", when: "in a folder with a comma",
 		setUp: inOrder(needsCurrentCompose, composeFile(twoServices), shell(commaFolder+"docker compose up -d; weft migrate --yes")),
 		fault: shell(commaFolder + "docker compose -f compose.yaml down; docker compose -f compose.yaml up -d"),
-		says:  []string{"except those in volumes", "weft migrate"},
+		says:  []string{"weft migrate -f compose.yaml -p photosvideos"},
 		types: []string{"cd "},
 	},
 	{
@@ -237,11 +237,19 @@ var projectCases = []remedyCase{
 		types:   []string{"docker start vpn"},
 	},
 	{
-		finding: "way-out-bypassed",
-		setUp:   startsVPNProject,
-		fault:   shell("docker network connect bridge web"),
-		says:    []string{"from service web in its Compose file"},
-		types:   []string{"docker network disconnect bridge web"},
+		finding: "way-out-bypassed", when: "by a network that weft cannot filter",
+		setUp: startsVPNProject,
+		fault: shell("docker network create -d macvlan -o parent=lan0 --subnet 10.201.0.0/24 side; docker network connect side web"),
+		says:  []string{"from service web in its Compose file"},
+		types: []string{"docker network disconnect side web"},
+	},
+	{
+		finding: "way-out-bypassed", when: "by Docker's resolver",
+		setUp: startsVPNProject,
+		fault: shell("docker network connect bridge web"),
+		says:  []string{"`dns: 1.1.1.1` to service web", "except those in volumes"},
+		first: composeFile(strings.Replace(gatewayProject, "container_name: web,", "container_name: web, dns: 1.1.1.1,", 1)),
+		types: []string{"cd "},
 	},
 	{
 		finding: "group-missing",
