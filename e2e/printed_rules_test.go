@@ -19,11 +19,11 @@ var (
 	codeSpan = regexp.MustCompile("`([^`]+)`")
 )
 
-// printedRules returns the commands with which the manual adds rules to the host's firewall, from blocks and from
-// prose. A block for firewalld counts as one command.
+// printedRules returns the commands with which the manual and the changelog add rules to the host's firewall, from
+// blocks and from prose. A block for firewalld counts as one command.
 func printedRules(t *testing.T) (rules []string) {
 	t.Helper()
-	pages := []string{"../README.md"}
+	pages := []string{"../README.md", "../CHANGELOG.md"}
 	for _, pattern := range []string{"../docs/*.md", "../docs/guides/*.md", "../docs/reference/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
