@@ -41,6 +41,7 @@ const overlayDB = "10.44.2.2"
 // writesOverlayProject writes a host's Compose file, and returns the command that recreates its service.
 func (u *siteUser) writesOverlayProject(host int, ports string) string {
 	u.t.Helper()
+	needsCurrentCompose(u)
 	service := []string{"web", "db"}[host]
 	u.at(host).project().write(u.t, "compose.yaml", fmt.Sprintf(overlayProject, harness.Image, harness.Driver, service, host+1, ports))
 	return "docker compose up -d --force-recreate"

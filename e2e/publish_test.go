@@ -19,13 +19,29 @@ import (
 // says runs a weft command with access to the engine, and fails unless its output or its error contains the text.
 func says(w *parity.World, command, want string) string {
 	w.Helper()
-	out, err := harness.Output(w.Engine.Inside(slices.Concat([]string{"env", "DOCKER_HOST=unix://" + w.Engine.Socket(), harness.Suite.Weft},
-		strings.Fields(command), []string{"--socket", filepath.Join(w.Engine.State(w), "admin.sock")})...))
-	out = fmt.Sprint(out, " error: ", err)
+	out := weftOutput(w, command)
 	if !strings.Contains(out, want) {
 		w.Fatalf("weft %s: %s\nwant %q", command, out, want)
 	}
 	return out
+}
+
+// statusComesToSay waits until weft status has a text. Before Docker 29, weft learns a container's name after its start.
+func statusComesToSay(w *parity.World, want string) {
+	w.Helper()
+	waittest.For(w, "weft status says "+want, func() error {
+		if out := weftOutput(w, "status"); !strings.Contains(out, want) {
+			return errors.New(out)
+		}
+		return nil
+	})
+}
+
+// weftOutput runs a command of weft's, and returns its output and its error.
+func weftOutput(w *parity.World, command string) string {
+	out, err := harness.Output(w.Engine.Inside(slices.Concat([]string{"env", "DOCKER_HOST=unix://" + w.Engine.Socket(), harness.Suite.Weft},
+		strings.Fields(command), []string{"--socket", filepath.Join(w.Engine.State(w), "admin.sock")})...))
+	return fmt.Sprint(out, " error: ", err)
 }
 
 // reaches checks what the LAN's client gets at a TCP port of the host. It retries until a reply comes, unless it
@@ -160,7 +176,7 @@ func TestPublishedPortStaysClosedIfPolicyIsLost(t *testing.T) {
 	says(w, "publish web 8080:80", "until `weft unpublish`")
 	down()
 	up()
-	says(w, "status", "web: a port of `weft publish` stays closed: 8080:80/tcp")
+	statusComesToSay(w, "web: a port of `weft publish` stays closed: 8080:80/tcp")
 	reaches(w, "without the policy", "host:8080", "refused")
 
 	setPolicy()
