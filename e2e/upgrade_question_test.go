@@ -55,6 +55,13 @@ func TestUpgradeAsksAtTerminalIfAStepMustComeFirst(t *testing.T) {
 			}
 			h.Sees(t, h.LAN.Client, harness.Host4+":8082", "admin")
 
+			h.Must(t, "plugin", "disable", "--force", harness.PluginName)
+			out, err = h.atTerminal(install, "n")
+			if err == nil || !strings.Contains(out, question) || !strings.Contains(out, "the plugin is disabled") {
+				t.Fatalf("with a plugin that cannot tell its policies: %v\n%s", err, out)
+			}
+			h.Must(t, "plugin", "enable", harness.PluginName)
+
 			out, err = h.atTerminal(install+c.flags, c.answer)
 			t.Log(out)
 			if err != nil || !strings.Contains(out, note) || strings.Contains(out, question) != c.asks {

@@ -63,6 +63,9 @@ func (f *Facts) readEngine(ctx context.Context, client engine.Client, pluginName
 }
 
 func (f *Facts) readPlugin(ctx context.Context, plugin *engine.Managed) error {
+	if !plugin.Enabled && len(f.Networks) > 0 {
+		return errors.New("the plugin is disabled")
+	}
 	if !plugin.Enabled {
 		return nil
 	}
